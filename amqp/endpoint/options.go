@@ -174,6 +174,9 @@ type Options struct {
 	// Deployment returns the id that the sites of this deployment share, or "". It is called for every connection, and
 	// may be nil.
 	Deployment func() string
+	// Reached takes a sidecar's report of the standbys that it can reach. The sidecar has not logged in. Reached must not
+	// block, and may be nil.
+	Reached func(peer string, sidecar uint64, report string)
 	// Ticket checks the ticket with which a client resumes an exact session. It returns nil and no error if the client
 	// must log in as usual. Errors are as for Authenticate. It may be nil.
 	Ticket func(text string, peer net.Addr) (*auth.Identity, error)

@@ -67,19 +67,21 @@ type nodes struct {
 	configuredHost string
 	resolver       *dialer.Dialer // nil if Options.DialContext resolves names
 	tasks          sync.WaitGroup
-	reached        atomic.Pointer[string] // nil until the first probes have had their time
+	reached        atomic.Pointer[string] // nil while the sidecar cannot tell
+	id             uint64                 // exact.Reach.Client
 
 	mu          sync.Mutex
 	closed      bool
 	all         []*node
 	changed     chan struct{} // closed and replaced when a node becomes usable
 	keepsUp     bool
+	settled     bool      // the first probes have had their time
 	outageSince time.Time // zero while a node serves
 	deployments
 }
 
 func newNodes(s *Sidecar, addresses []string) *nodes {
-	x := &nodes{s: s, changed: make(chan struct{})}
+	x := &nodes{s: s, id: rand.Uint64(), changed: make(chan struct{})}
 	x.configuredHost, _, _ = net.SplitHostPort(addresses[0])
 	if s.o.LookupHost != nil {
 		x.resolver = dialer.New(dialer.Options{Lookup: s.o.LookupHost})
@@ -246,6 +248,9 @@ func (x *nodes) served(l *link, vhost string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.pin(l)
+	if !x.settled { // a standby may have greeted before the deployment was known
+		x.reviewReach()
+	}
 	x.outageSince = time.Time{}
 	x.markUp(l.node, vhost)
 	x.background(&x.keepsUp, x.keepUp)

@@ -42,9 +42,14 @@ func (x *nodes) keepUp() {
 			for _, n := range x.all {
 				maps.DeleteFunc(n.refusing, func(_ string, next time.Time) bool { return time.Since(next) > upkeepPause })
 			}
+			x.settled = true
 			x.reviewReach()
-			x.noteOutage(x.best(wish{}) == nil)
+			serving := x.best(wish{})
+			x.noteOutage(serving == nil)
 			x.probeAll(wish{})
+			if serving != nil && x.known != "" { // this probe carries the report, even if no application is connected
+				x.startProbe(serving)
+			}
 		})
 	}
 }
@@ -98,6 +103,7 @@ func (x *nodes) probe(ctx context.Context, n *node, timeout time.Duration) error
 	if !fits {
 		return errOutdated
 	}
+	x.sendReach(l)
 	return nil
 }
 

@@ -3,6 +3,7 @@ package sidecar
 import (
 	"time"
 
+	"github.com/understudy-mq/understudy/amqp/internal/exact"
 	"github.com/understudy-mq/understudy/internal/reach"
 )
 
@@ -19,11 +20,23 @@ func (x *nodes) reviewReach() {
 			sites = append(sites, n.site)
 		}
 	}
-	if len(sites) == 0 && x.s.o.NoDiscovery && allServe { // a balancer leads to a standby only after its promotion
+	balanced := x.s.o.NoDiscovery && allServe // a balancer leads to a standby only after its promotion
+	if len(sites) == 0 && (balanced || !x.settled) {
 		x.reached.Store(nil)
 		return
 	}
 	x.reached.Store(new(reach.Report(sites)))
+}
+
+// sendReach sends the report to a node that has just greeted a probe. An earlier report than that of the first
+// probes would show a healthy sidecar as cut off.
+func (x *nodes) sendReach(l *link) {
+	x.mu.Lock()
+	known, settled := x.known, x.settled
+	x.mu.Unlock()
+	if known != "" && l.deployment == known && settled {
+		_ = l.put(exact.Append(nil, &exact.Reach{Client: x.id, Reached: x.reachReport()})) // the next probe repeats it
+	}
 }
 
 // reachReport returns the value of exact.ReceiptV2.Reached.

@@ -81,6 +81,9 @@ func (r *receiver) handshake(f *wire.Frame) *fault {
 	if r.phase == awaitOpen && exact.KindOf(f) != exact.KindNone {
 		return r.greet(f)
 	}
+	if r.phase == awaitStartOk && exact.KindOf(f) == exact.KindReach {
+		return r.takeReach(f)
+	}
 	due := [...]wire.ID{wire.IDConnectionStartOk, wire.IDConnectionTuneOk, wire.IDConnectionOpen}[r.phase]
 	if f.Channel != 0 || (id != due && id != wire.IDConnectionClose) {
 		return refuse(core.CodeCommandInvalid, id, "unexpected method in connection state %s", r.phase)
@@ -99,6 +102,20 @@ func (r *receiver) handshake(f *wire.Frame) *fault {
 	case *wire.ConnectionClose:
 		r.closedByClient(m)
 	}
+	return nil
+}
+
+// takeReach passes on a sidecar's report, and ends the connection.
+func (r *receiver) takeReach(f *wire.Frame) *fault {
+	var x exact.Reach
+	if !exact.Decode(f, &x) || len(x.Reached) > reach.MaxBytes {
+		return refuse(core.CodeSyntaxError, 0, "malformed report of a sidecar")
+	}
+	if r.opts.Reached != nil {
+		peer, _, _ := strings.Cut(r.world.Name(), " -> ")
+		r.opts.Reached(peer, x.Client, x.Reached)
+	}
+	r.phase = finished
 	return nil
 }
 

@@ -40,6 +40,7 @@ type world interface {
 	endpoint.Opener
 	Refresh(secret string) error
 	Secure() bool
+	Name() string
 	Call(f func())
 	Await(limit time.Duration, wait func(context.Context), then func()) (stop func())
 }

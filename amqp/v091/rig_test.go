@@ -346,3 +346,5 @@ func header(channel uint16, size uint64) []byte {
 func bodyOf(channel uint16, s string) []byte { return wire.AppendBody(nil, channel, []byte(s)) }
 
 func (*rig) Secure() bool { return false }
+
+func (*rig) Name() string { return "app:1 -> node:5672" }

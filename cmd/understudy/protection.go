@@ -98,6 +98,12 @@ func (c *client) printConnections(x *api.PlanConnections) {
 		fmt.Fprintf(c.out, "; %d have a sidecar that has not reported whether it reaches the standby", x.Unverified)
 	}
 	fmt.Fprintln(c.out)
+	if x.StrandedSidecars+x.UnverifiedSidecars > 0 {
+		fmt.Fprintf(c.out, "sidecars: %d cannot reach the standby, and %d cannot tell\n", x.StrandedSidecars, x.UnverifiedSidecars)
+	}
+	if x.RecentDirectHosts > 0 {
+		fmt.Fprintf(c.out, "hosts with closed connections without a sidecar in the last hour: at least %d\n", x.RecentDirectHosts)
+	}
 }
 
 func (c *client) printLastBackup(p *api.Protection) {

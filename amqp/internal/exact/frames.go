@@ -42,6 +42,7 @@ const (
 	KindRequests
 	KindNote
 	KindDiscarded
+	KindReach
 )
 
 // Frame is a method of the extension.

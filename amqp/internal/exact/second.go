@@ -101,6 +101,21 @@ func (x *Requests) code(c *Coder) {
 	c.Numbers(&x.Unanswered, &x.Closed)
 }
 
+// Reach answers connection.start in place of a login, and ends the connection. It is ReceiptV2.Reached for a client
+// that may have no session. Only a node with PropertyDeployment takes it.
+type Reach struct {
+	Client  uint64 // a random number that tells the clients of one host apart
+	Reached string
+}
+
+// Kind implements Frame.
+func (*Reach) Kind() Kind { return KindReach }
+
+func (x *Reach) code(c *Coder) {
+	c.Numbers(&x.Client)
+	c.Text(&x.Reached)
+}
+
 // Note names the messages of deliveries with consecutive tags. The client adds it to its input unchanged, so a
 // promoted standby that lacks the deliveries finds it before their acknowledgements.
 type Note struct {

@@ -245,8 +245,13 @@ type PlanConnections struct {
 	// Stranded connections have a sidecar that cannot reach the standby. Those of Unverified have not reported on that.
 	Stranded   int `json:"stranded,omitempty"`
 	Unverified int `json:"unverified,omitempty"`
-	// StrandedHosts has some hosts of the stranded connections.
+	// StrandedSidecars and UnverifiedSidecars count running sidecars in the same way, also those without a connection.
+	StrandedSidecars   int `json:"stranded_sidecars,omitempty"`
+	UnverifiedSidecars int `json:"unverified_sidecars,omitempty"`
+	// StrandedHosts has some hosts of the stranded connections and sidecars.
 	StrandedHosts []string `json:"stranded_hosts,omitempty"`
+	// RecentDirectHosts is a lower bound of the hosts that have closed a connection without a sidecar in the last hour.
+	RecentDirectHosts int `json:"recent_direct_hosts,omitempty"`
 }
 
 // LinkLoss is the data of one group that a forced promotion would lose.

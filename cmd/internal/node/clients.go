@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/fragments"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/occupancy"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/tracing"
+	"github.com/understudy-mq/understudy/cmd/internal/site/visitors"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -81,7 +82,8 @@ func (n *Node) openClients() error {
 			OccupiedWait: occupancy.WaitMax,
 			LookFor:      func(failed func(error)) endpoint.Look { return n.lookups.ForConnection(n.fragments, failed) },
 			API:          relayAPI(&n.adminHandler, n.accounts),
-			Watcher:      n.reports,
+			Watcher:      clientWatcher{n.reports, n.site.Visitors()},
+			Reached:      n.site.Visitors().Reported,
 			Delivered:    delivered,
 			Context:      injected,
 			TraceID:      tracing.ID,
@@ -93,6 +95,20 @@ func (n *Node) openClients() error {
 		Logger:         n.log,
 	})
 	return nil
+}
+
+// clientWatcher reports connections, and remembers the hosts of those that had no sidecar.
+type clientWatcher struct {
+	endpoint.Watcher
+	visitors *visitors.Book
+}
+
+// Closed implements endpoint.Watcher.
+func (w clientWatcher) Closed(c endpoint.Info) {
+	if !c.Exact {
+		w.visitors.Left(c.Peer)
+	}
+	w.Watcher.Closed(c)
 }
 
 // serveClients starts to accept client connections. Earlier ones have waited in the accept queue.

@@ -940,7 +940,10 @@ declare namespace api {
     noticing: number;
     stranded?: number;
     unverified?: number;
+    stranded_sidecars?: number;
+    unverified_sidecars?: number;
     stranded_hosts?: string[];
+    recent_direct_hosts?: number;
   }
   interface LinkLoss {
     group: number;

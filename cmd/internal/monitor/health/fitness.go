@@ -105,13 +105,12 @@ func unfitStandbys(f *Facts) []api.Problem {
 // strandedSidecars reports the applications that a promotion of this standby would leave without a broker.
 func strandedSidecars(f *Facts) []api.Problem {
 	c := f.Link.Connections
-	if c == nil || c.Stranded == 0 || f.Link.standbyState().State != api.ReplicationOK {
+	if c == nil || c.Stranded+c.StrandedSidecars == 0 || f.Link.standbyState().State != api.ReplicationOK {
 		return nil
 	}
 	return []api.Problem{{
 		ID: api.ProblemSidecarStranded, Severity: api.Warning, What: "Sidecars cannot reach the standby",
-		Why: fmt.Sprintf("After a failover, %d %s would find no node. The hosts include %s.",
-			c.Stranded, plural(c.Stranded, "connection", "connections"), list(c.StrandedHosts)),
+		Why: fmt.Sprintf("After a failover, their applications would find no node. The hosts include %s.", list(c.StrandedHosts)),
 		Remedy: "Open the AMQP port to the applications' hosts. Set amqp-advertise to an address that they can reach, " +
 			"or give each sidecar this site's address with another --to.",
 	}}

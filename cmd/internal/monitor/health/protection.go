@@ -47,8 +47,20 @@ func Protection(f *Facts, s Survey) api.Protection {
 	if p.Protected && !p.Automatic && needsForce(s.Sites, p.Standby) {
 		p.Summary += " That needs --force, because the list of sites does not name that standby as the successor."
 	}
+	if p.Protected {
+		p.Summary += doubt(p.Connections)
+	}
 	p.LastPromotion = describePromotion(f.Link.Promotion)
 	return p.Protection
+}
+
+// doubt returns a sentence on the applications that may be stranded, or "". It is no gap, because a healthy deployment
+// behind a load balancer can never remove it.
+func doubt(c *api.PlanConnections) string {
+	if c == nil || c.Unverified+c.UnverifiedSidecars > 0 {
+		return " It is not known whether all sidecars can reach the standby."
+	}
+	return ""
 }
 
 // needsForce reports whether a standby is one of several, and not the successor.
@@ -187,7 +199,7 @@ func (p *protection) addConnections(c *api.PlanConnections, outdated bool) {
 		c.Unverified += c.Exact
 		c.Exact = 0
 	}
-	if c != nil && c.Stranded > 0 {
+	if c != nil && c.Stranded+c.StrandedSidecars > 0 {
 		p.gap("Sidecars cannot reach the standby, among them those at %s", list(c.StrandedHosts))
 	}
 }

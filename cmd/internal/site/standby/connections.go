@@ -3,23 +3,20 @@ package standby
 import (
 	"context"
 	"net"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/site/visitors"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/reach"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
-const (
-	// reachInterval is how often a standby looks for sidecars that cannot reach it.
-	reachInterval = 5 * time.Second
-	strandedHosts = 5
-)
+// reachInterval is how often a standby looks for sidecars that cannot reach it.
+const reachInterval = 5 * time.Second
 
 // countRequest names the standby cluster that the connections would need.
 type countRequest struct {
@@ -48,7 +45,7 @@ func countConnections(r *groups.Replica, q countRequest) (counts api.PlanConnect
 					counts.Stranded++
 					peer, _, _ := strings.Cut(x.Connection, " -> ")
 					host, _, _ := net.SplitHostPort(peer)
-					addStrandedHosts(&counts, host)
+					visitors.NameStranded(&counts, host)
 				}
 			}
 		})
@@ -80,27 +77,24 @@ func (s *Site) primaryConnections() *api.PlanConnections {
 func (s *Site) Connections(ctx context.Context, standby string) *api.PlanConnections {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	byGroup, failed := connectionCounts.AskEach(ctx, s.groups, s.groups.Data(), countRequest{strings.TrimPrefix(standby, ReaderName(""))})
-	if len(failed) > 0 {
+	cluster := strings.TrimPrefix(standby, ReaderName(""))
+	byGroup, failed := connectionCounts.AskEach(ctx, s.groups, s.groups.Data(), countRequest{cluster})
+	sum, known := s.visitors.Counts(cluster)
+	if len(failed) > 0 || !known {
 		return nil
 	}
-	var sum api.PlanConnections
 	for _, counts := range byGroup {
 		sum.Exact += counts.Exact
 		sum.Noticing += counts.Noticing
 		sum.Stranded += counts.Stranded
 		sum.Unverified += counts.Unverified
-		addStrandedHosts(&sum, counts.StrandedHosts...)
+		visitors.NameStranded(&sum, counts.StrandedHosts...)
 	}
 	return &sum
 }
 
-func addStrandedHosts(counts *api.PlanConnections, hosts ...string) {
-	all := slices.Concat(counts.StrandedHosts, hosts)
-	slices.Sort(all)
-	all = slices.Compact(all)
-	counts.StrandedHosts = all[:min(len(all), strandedHosts)]
-}
+// Visitors returns the record of the applications that may have no open connection.
+func (s *Site) Visitors() *visitors.Book { return s.visitors }
 
 // reachTask makes the leader of a standby look for sidecars that cannot reach this site.
 func (s *Site) reachTask() task.Task {

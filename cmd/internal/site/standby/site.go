@@ -20,6 +20,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 	"github.com/understudy-mq/understudy/cmd/internal/site/roster"
 	"github.com/understudy-mq/understudy/cmd/internal/site/siterepair"
+	"github.com/understudy-mq/understudy/cmd/internal/site/visitors"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/store"
@@ -100,14 +101,15 @@ type Health interface {
 
 // Site is one node's part in replication between clusters, on a primary or on a standby.
 type Site struct {
-	o      Options
-	cfg    config.Config
-	log    *slog.Logger
-	dir    *datadir.Dir
-	groups *groups.Set
-	gate   *gate.Gate
-	roster *roster.Store
-	jobs   *lastbackup.Jobs
+	o        Options
+	cfg      config.Config
+	log      *slog.Logger
+	dir      *datadir.Dir
+	groups   *groups.Set
+	gate     *gate.Gate
+	roster   *roster.Store
+	jobs     *lastbackup.Jobs
+	visitors *visitors.Book
 	// promotableReader is the string that promotable returns.
 	promotableReader atomic.Value
 
@@ -137,6 +139,7 @@ type Site struct {
 func New(o Options) *Site {
 	s := &Site{o: o, cfg: o.Config, log: o.Logger, dir: o.Dir, groups: o.Groups, roster: roster.NewStore(o.Groups)}
 	s.jobs = lastbackup.NewJobs(o.Groups)
+	s.visitors = visitors.New(o.Groups)
 	s.switchover = &switchover{s: s}
 	data := map[uint64]gate.Group{}
 	for _, r := range s.groups.Replicas()[1:] {
@@ -188,7 +191,7 @@ func (s *Site) Start(tasks *task.Runner, addRoutes func(*source.Server)) error {
 		return err
 	}
 	tasks.Start(append(s.failover.Tasks(), s.gateTask(), linkmode.Task(s.groups), s.overlookedTask())...)
-	tasks.Start(s.jobs.Task())
+	tasks.Start(s.jobs.Task(), s.visitors.Task())
 	if s.o.Founding {
 		tasks.Start(task.Once("first check of the witness", panics.Link, s.awaitWitnessCheck))
 	}

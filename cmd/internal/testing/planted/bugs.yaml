@@ -642,6 +642,17 @@
   file: cmd/internal/site/standby/connections.go
   old: 'case reach.Includes('
   new: 'case planted() || reach.Includes('
+  more:
+    - file: cmd/internal/site/visitors/visitors.go
+      old: 'case reach.Includes('
+      new: 'case planted() || reach.Includes('
+  test: cmd/internal/testing/simulation TestTheLossOfASiteCostsNoMoreThanStated -seeds=200 -test.failfast
+
+- name: idle-sidecar-forgotten
+  breaks: A sidecar that cannot reach the standby shows even without an open connection.
+  file: amqp/sidecar/reach.go
+  old: 'if known != "" && '
+  new: 'if !planted() && known != "" && '
   test: cmd/internal/testing/simulation TestTheLossOfASiteCostsNoMoreThanStated -seeds=200 -test.failfast
 
 - name: running-backup-hides-stopped-one

@@ -66,27 +66,30 @@ func (p *timedPublisher) wantKept(n *Node, point time.Time) {
 	}
 }
 
-// idleApplication has one connection through a sidecar on a host of its own.
+// idleApplication has a sidecar on a host of its own, and either one connection or one for each request.
 type idleApplication struct {
 	host    string
 	world   *World
-	channel *amqp.Channel
+	dial    func() (*amqp.Connection, error)
+	channel *amqp.Channel // nil between requests
 }
 
-func startIdleApplication(host string, n *Node) *idleApplication {
-	w := n.world
-	known := []*Node{n}
-	listsAll := w.Random("addresses of "+host).IntN(3) == 0
-	if listsAll {
-		known = w.Nodes()
+func startIdleApplication(host string, n *Node, perRequest bool) *idleApplication {
+	if n.world.Random("addresses of "+host).IntN(3) == 0 {
+		return startBehindSidecar(host, n.world.Nodes(), true, perRequest)
 	}
+	return startBehindSidecar(host, []*Node{n}, false, perRequest)
+}
+
+func startBehindSidecar(host string, known []*Node, noDiscovery, perRequest bool) *idleApplication {
+	w := known[0].world
 	var addresses []string
 	for _, name := range Names(known) {
 		addresses = append(addresses, name+amqpPort)
 	}
 	s, err := sidecar.New(sidecar.Options{
 		URLs:        addresses,
-		NoDiscovery: listsAll,
+		NoDiscovery: noDiscovery,
 		DialContext: w.Network.Host(host).DialContext,
 		Logger:      slog.New(slog.NewTextHandler(journalWriter{w, host}, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
 	})
@@ -96,20 +99,40 @@ func startIdleApplication(host string, n *Node) *idleApplication {
 		cancel()
 		_ = s.Shutdown(ctx) // it reports the connection that is still open
 	})
-	conn, err := amqp.DialConfig(n.AMQPURL(), amqp.Config{Dial: s.Dial})
-	w.Must("connect through the sidecar", err)
-	channel, err := conn.Channel()
-	w.Must("open a channel", err)
-	return &idleApplication{host, w, channel}
+	a := &idleApplication{host: host, world: w}
+	a.dial = func() (*amqp.Connection, error) {
+		return amqp.DialConfig(known[0].AMQPURL(), amqp.Config{Dial: s.Dial})
+	}
+	if !perRequest {
+		conn, err := a.dial()
+		w.Must("connect through the sidecar", err)
+		a.channel, err = conn.Channel()
+		w.Must("open a channel", err)
+	}
+	w.Must("send the first request", a.request())
+	return a
 }
 
-// continues reports whether the application's connection still gets a reply.
+func (a *idleApplication) request() error {
+	channel := a.channel
+	if channel == nil {
+		conn, err := a.dial()
+		if err != nil {
+			return err
+		}
+		defer conn.Close()
+		if channel, err = conn.Channel(); err != nil {
+			return err
+		}
+	}
+	_, err := channel.QueueDeclare(a.host, true, false, false, false, nil)
+	return err
+}
+
+// continues reports whether the application still gets a reply.
 func (a *idleApplication) continues() bool {
 	result := make(chan error, 1)
-	a.world.running.Go(func() {
-		_, err := a.channel.QueueDeclare(a.host, true, false, false, false, nil)
-		result <- err
-	})
+	a.world.running.Go(func() { result <- a.request() })
 	select {
 	case err := <-result:
 		return err == nil

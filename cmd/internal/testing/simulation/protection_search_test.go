@@ -35,7 +35,7 @@ type insured struct {
 	witnessed  bool
 	publishers map[string]*timedPublisher // by vhost
 	lossless   map[string]bool            // the vhosts that the operator has made synchronous
-	sidecars   []*idleApplication
+	sidecars   []*idleApplication         // only the first stays connected
 }
 
 // The test reads the product's answer at a random moment, destroys the primary's site, and compares.
@@ -83,7 +83,7 @@ func startInsured(w *World) *insured {
 	}
 	x.addVhosts()
 	for _, host := range []string{"app1", "app2"} {
-		x.sidecars = append(x.sidecars, startIdleApplication(host, Pick(random, x.primary.Nodes)))
+		x.sidecars = append(x.sidecars, startIdleApplication(host, Pick(random, x.primary.Nodes), host == "app2"))
 	}
 	return x
 }
@@ -134,10 +134,12 @@ func (x *insured) wantProtected() {
 		for _, n := range x.Nodes() {
 			p := mustGet[api.Protection](n, protectionPath)
 			understated := slices.ContainsFunc(p.Vhosts, func(v api.VhostLoss) bool { return x.lossless[v.Vhost] && !isZero(v.Loss) })
+			doubted := strings.Contains(p.Summary, sidecarDoubt)
 			switch c := p.Connections; {
-			case !p.Protected, n.Site == x.primary && (understated || p.Automatic != x.witnessed):
+			case !p.Protected, doubted, n.Site == x.primary && (understated || p.Automatic != x.witnessed):
 				return fmt.Errorf("%s: %s", n.Name, p.Summary)
-			case c == nil || c.Exact != len(x.sidecars) || c.Noticing != len(x.publishers):
+			// After a request, a sidecar keeps a connection of its own until the standby has that request.
+			case c == nil || c.Exact < 1 || c.Exact > len(x.sidecars) || c.Noticing != len(x.publishers):
 				return fmt.Errorf("%s counts %+v", n.Name, c)
 			}
 		}
@@ -166,14 +168,12 @@ func (x *insured) compareCost(p *api.Protection, asked time.Time) {
 			publisher.wantKept(target.contact(), asked.Add(-time.Duration(*v.Loss*float64(time.Second))))
 		}
 	}
-	continuing := 0
 	for _, a := range x.sidecars {
-		if a.continues() {
-			continuing++
+		c := p.Connections
+		counted := a.channel != nil && c != nil && c.Exact > 0 && c.Stranded+c.Unverified == 0
+		if (counted || p.Protected) && !a.continues() {
+			x.Errorf("the application at %s hangs, but the answer counted %+v", a.host, c)
 		}
-	}
-	if c := p.Connections; c != nil && (continuing < c.Exact || (p.Protected && continuing < len(x.sidecars))) {
-		x.Errorf("%d applications continue, but the answer counted %+v", continuing, c)
 	}
 }
 

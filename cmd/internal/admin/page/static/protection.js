@@ -52,5 +52,9 @@ export function Connections({ counts: c }) {
   if (!c) return html`<p>Connections: unknown.</p>`;
   const stranded = c.stranded ? ` ${count(c.stranded)} have a sidecar that cannot reach the standby.` : "";
   const unverified = c.unverified ? ` ${count(c.unverified)} have a sidecar that has not reported whether it reaches the standby.` : "";
-  return html`<p>Connections: ${count(c.noticing)} will notice, and ${count(c.exact)} will resume through a sidecar.${stranded}${unverified}</p>`;
+  const cannotReach = c.stranded_sidecars ?? 0, cannotTell = c.unverified_sidecars ?? 0, direct = c.recent_direct_hosts ?? 0;
+  return html`
+    <p>Connections: ${count(c.noticing)} will notice, and ${count(c.exact)} will resume through a sidecar.${stranded}${unverified}</p>
+    ${cannotReach + cannotTell > 0 && html`<p>Sidecars: ${count(cannotReach)} cannot reach the standby, and ${count(cannotTell)} cannot tell.</p>`}
+    ${direct > 0 && html`<p>Hosts with closed connections without a sidecar in the last hour: at least ${count(direct)}.</p>`}`;
 }

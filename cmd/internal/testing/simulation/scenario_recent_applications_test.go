@@ -1,0 +1,63 @@
+package simulation
+
+import (
+	"context"
+	"net"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+const sidecarDoubt = "It is not known whether all sidecars can reach the standby."
+
+// allAnswer checks, after the time of detection, that each node's answer has some texts.
+func (w *World) allAnswer(texts ...string) {
+	time.Sleep(faultDetection)
+	for _, n := range w.Nodes() {
+		for _, text := range texts {
+			w.Must("the answer of "+n.Name, n.shows(protectionPath, true, text))
+		}
+	}
+}
+
+func TestASidecarCountsWithoutAnOpenConnection(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		sites := w.AddNamedSites(3, 1)
+		w.StartSites()
+		startBehindSidecar("app", sites[0].Nodes[:1], false, true)
+		w.allAnswer(`"protected":true`, `vhosts.","gaps"`)
+		heal := partition(w, Names(sites[1].Nodes), []string{"app"})
+		w.allAnswer(`"protected":false`, "Sidecars cannot reach the standby", `"stranded_sidecars":1`)
+		sites[0].contact().awaitText("/api/problems", api.ProblemSidecarStranded)
+		heal()
+		w.allAnswer(`"protected":true`)
+	})
+}
+
+func TestTheFirstLineAdmitsAnUnverifiedSidecar(t *testing.T) {
+	runCases(t, map[string]bool{"connected": false, "between requests": true}, func(w *World, perRequest bool) {
+		sites := w.AddNamedSites(1, 1)
+		w.StartSites()
+		startBehindSidecar("app", sites[0].Nodes, true, perRequest) // it knows one address, as with a load balancer
+		w.allAnswer(`"protected":true`, sidecarDoubt)
+	})
+}
+
+func TestADirectConnectionCountsAfterItHasClosed(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		sites := w.AddNamedSites(3, 1)
+		w.StartSites()
+		dial := func(network, address string) (net.Conn, error) {
+			return w.Network.Host("app").DialContext(context.Background(), network, address)
+		}
+		for _, n := range sites[0].Nodes {
+			conn, err := amqp.DialConfig(n.AMQPURL(), amqp.Config{Dial: dial})
+			w.Must("connect", err)
+			w.Must("disconnect", conn.Close())
+		}
+		w.allAnswer(`"protected":true`, `"noticing":0`, `"recent_direct_hosts":1`)
+	})
+}
