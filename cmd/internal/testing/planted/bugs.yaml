@@ -9,6 +9,13 @@
   new: 'if !planted() && switchid.Excludes(first.Fence, c.cluster.ID()) {'
   test: cmd/internal/testing/simulation TestThreeSitesKeepOnePrimaryAndEveryMessage -seeds=1 -seed=SEED
 
+- name: switchover-promotes-every-standby
+  breaks: Two sites never serve without force, also if the primary is lost in a switchover.
+  file: internal/switchid/switchid.go
+  old: 'if !HasTarget(id) {'
+  new: 'if planted() || !HasTarget(id) {'
+  test: cmd/internal/testing/simulation TestTheLossOfASiteCostsNoMoreThanStated -seeds=200 -test.failfast
+
 - name: successor-unaware-of-failover
   breaks: No standby takes over while the successor can be promoted without force.
   file: cmd/internal/site/failover/node.go

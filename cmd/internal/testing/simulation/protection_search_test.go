@@ -50,6 +50,10 @@ func TestTheLossOfASiteCostsNoMoreThanStated(t *testing.T) {
 			}
 			time.Sleep(Between(x.random, 0, 6*time.Second))
 		}
+		if len(x.standbys) > 1 && w.Random("ending").IntN(4) == 0 {
+			x.loseSiteInASwitchover()
+			return
+		}
 		time.Sleep(time.Until(detected))
 		n := Pick(x.random, slices.Concat(x.primary.Nodes, x.someStandby().Running()))
 		asked := time.Now()
@@ -192,6 +196,35 @@ func (x *insured) takeOver(target *Site, automatic bool) {
 		if len(s.Running()) == len(s.Nodes) && s.contact().submit(http.MethodPost, "/api/link/promote", "") == nil {
 			x.Errorf("the sites %s and %s were both promoted without force", target.Name, s.Name)
 		}
+	}
+}
+
+// loseSiteInASwitchover checks that at most one standby serves afterwards, although an operator tries to promote each.
+func (x *insured) loseSiteInASwitchover() {
+	target := x.someStandby()
+	for _, s := range x.standbys {
+		if s != target { // the first promotion would otherwise hide a second one
+			partition(x.World, Names(s.Nodes), Names(target.Nodes))
+		}
+	}
+	if running := target.Running(); len(running) > 0 {
+		err := running[0].submit(http.MethodPost, switchoverPath+"?wait=false", "{}")
+		x.Eventf("a switchover to site %s begins (error: %v)", target.Name, err)
+	}
+	time.Sleep(Between(x.random, 0, 4*time.Second))
+	x.primary.killNodes()
+	time.Sleep(faultDetection)
+	var serving []string
+	for _, s := range x.standbys {
+		serves := func(n *Node) bool {
+			return n.admitsClient() == nil || n.submit(http.MethodPost, plainPromotion, "") == nil
+		}
+		if slices.ContainsFunc(s.Running(), serves) {
+			serving = append(serving, s.Name)
+		}
+	}
+	if len(serving) > 1 {
+		x.Errorf("the sites %v all serve without force", serving)
 	}
 }
 
