@@ -112,6 +112,9 @@ func (l *List) Enter(s Site) bool {
 		if returned || old.Cluster == l.Primary || !s.replaces(old) {
 			continue
 		}
+		if old.Cluster == l.Successor && !s.excludes(old) { // it could return, and both would be promoted without force
+			continue
+		}
 		if !slices.Contains(s.Formers, old.Cluster) {
 			s.Formers = append(slices.Clip(s.Formers), old.Cluster)
 		}
@@ -132,8 +135,13 @@ func (s *Site) replaces(old Site) bool {
 	}
 	sameName := s.Name != "" && s.Name == old.Name
 	pairedAnew := s.Paired && old.Paired && s.Source == old.Source
+	return sameName || pairedAnew || s.excludes(old)
+}
+
+// excludes reports whether old cannot run beside s, which has its data directories or its addresses.
+func (s *Site) excludes(old Site) bool {
 	rejoined := slices.Contains(s.Formers, old.Cluster) || overlap(s.Formers, old.Formers)
-	return sameName || pairedAnew || rejoined || overlap(s.Links, old.Links)
+	return rejoined || overlap(s.Links, old.Links)
 }
 
 func overlap(a, b []string) bool {

@@ -34,22 +34,38 @@ func TestANewClusterReplacesOnlyThoseOfItsOwnSite(t *testing.T) {
 		want string
 	}{
 		{Site{}, "abcx"},
-		{Site{Name: "slough"}, "axc"},
+		{Site{Name: "slough"}, "abcx"}, // the successor may still run elsewhere
+		{Site{Name: "dublin"}, "abx"},
 		{Site{Name: "london"}, "abcx"},
 		{Site{Links: []string{"b1"}}, "axc"},
 		{Site{Formers: []string{"b"}}, "axc"},
 		{Site{Formers: []string{"old"}}, "axc"},
-		{Site{Paired: true}, "axc"},
+		{Site{Paired: true}, "abcx"},
 		{Site{Formers: []string{"b"}, ReadOnly: true}, "abcx"},
 	} {
 		c.site.Cluster = "x"
-		if got := clusters(listOf(b, Site{Cluster: "c"}, c.site)); got != c.want {
+		if got := clusters(listOf(b, Site{Cluster: "c", Name: "dublin"}, c.site)); got != c.want {
 			t.Errorf("%+v: the sites are %s, want %s", c.site, got, c.want)
 		}
 	}
 	twin := Site{Cluster: "x", Name: b.Name}
-	if got := clusters(listOf(b, twin, b, twin)); got != "axb" {
+	if got := clusters(listOf(Site{Cluster: "c"}, b, twin, b, twin)); got != "acxb" {
 		t.Errorf("with two running sites of one name, the sites are %s", got)
+	}
+}
+
+func TestAReplacedStandbyAndItsReplacementAreNotBothPromoted(t *testing.T) {
+	b := Site{Cluster: "b", Name: "slough", Links: []string{"b1"}, Paired: true}
+	for _, x := range []Site{{Cluster: "x", Name: b.Name}, {Cluster: "x", Paired: true}} {
+		l := listOf(b, x)
+		if !listOf(b).MayPromote("b", "a") || l.MayPromote("x", "a") {
+			t.Errorf("%+v: the list is %+v", x, l)
+		}
+		l.Remove("b")
+		l.Appoint(Facts{})
+		if l.Successor != "x" {
+			t.Errorf("%+v: after the removal of b, the list is %+v", x, l)
+		}
 	}
 }
 
