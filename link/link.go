@@ -109,6 +109,8 @@ type SourceNode struct {
 	Divergence wire.Divergence
 	// Repairs is wire.BeatAnswer.Repairs.
 	Repairs bool
+	// Entrances is wire.BeatAnswer.Entrances.
+	Entrances string
 
 	clock clockReading
 }
@@ -287,7 +289,8 @@ func (l *Link) beat(outer context.Context, i int) error {
 	}
 	*n = SourceNode{
 		Address: n.Address, Answered: asked, Cluster: a.Cluster, Role: a.Role, Fenced: a.Fenced, Generation: a.Generation, Hold: a.Hold,
-		Alert: a.Alert, Site: a.Site, Divergence: a.Divergence, Repairs: a.Repairs, clock: clockReading{a.Now, time.Now()},
+		Alert: a.Alert, Site: a.Site, Divergence: a.Divergence, Repairs: a.Repairs, Entrances: a.Entrances,
+		clock: clockReading{a.Now, time.Now()},
 	}
 	if first.Source != "" && a.Cluster != first.Source {
 		n.Error = "this node belongs to cluster " + a.Cluster

@@ -268,6 +268,9 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	if s.o.LastBackup != nil {
 		a.LastBackup = s.o.LastBackup()
 	}
+	if s.o.Entrances != nil {
+		a.Entrances = s.o.Entrances()
+	}
 	if s.o.Alert != nil {
 		a.Alert = s.o.Alert()
 	}

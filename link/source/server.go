@@ -106,6 +106,8 @@ type Options struct {
 	Repairs func() bool
 	// LastBackup returns wire.BeatAnswer.LastBackup. May be nil.
 	LastBackup func() int64
+	// Entrances returns wire.BeatAnswer.Entrances. May be nil.
+	Entrances func() string
 	// Site returns the name of this cluster's site. May be nil.
 	Site func() string
 	// Clients has the client addresses of both clusters. May be nil.

@@ -121,6 +121,8 @@ type BeatAnswer struct {
 	Repairs bool `json:"repairs,omitempty"`
 	// LastBackup is the recovery point of the last good backup in Unix ms, or 0.
 	LastBackup int64 `json:"last_backup,omitempty"`
+	// Entrances is Readiness.Entrances of the answering node, or "".
+	Entrances string `json:"entrances,omitempty"`
 	// Alert is the worst problem of the answering node; nil for none.
 	Alert *Alert `json:"alert,omitempty"`
 	// Failover is a message of automatic failover, which this package does not interpret.

@@ -9,6 +9,8 @@ type Readiness struct {
 	CompleteUntil int64 `json:"complete_until,omitempty"`
 	// Hindrance says why the standby would refuse or block some clients, or is "".
 	Hindrance string `json:"hindrance,omitempty"`
-	// Logins lists its login backends, separated by spaces.
-	Logins string `json:"logins,omitempty"`
+	// Entrances lists its listeners and login backends, separated by spaces, such as "amqps login:ldap".
+	Entrances string `json:"entrances,omitempty"`
+	// AsksWitness is set if a promotion without force depends on the witness, although automatic failover is off.
+	AsksWitness bool `json:"asks_witness,omitempty"`
 }

@@ -33,6 +33,7 @@ func (n *Node) newDiskMonitor() *diskspeed.Monitor {
 		Logger:    n.log,
 		Waited:    func() time.Duration { return n.groups.Node().DiskWait() },
 		Peers:     func() []diskspeed.Peer { return n.management.Health.PeerDisks() },
+		Standby:   func() bool { return n.groups.IsStandby() },
 	})
 }
 

@@ -77,6 +77,9 @@ func (h *Health) facts() *health.Facts {
 	f.PlainBytes = encryption.PlainBytes
 	f.KeyError = encryption.KeyError
 	f.LoginProbes = h.o.Identities.Status().Probes
+	f.LocalLogins = slices.Contains(h.o.Config.AuthOrder(), "local")
+	f.ClientPorts = h.o.Config.ClientPorts()
+	f.HasWitness = h.o.Config.Witness != ""
 	f.Rejoin = h.o.Rejoin.Status()
 	f.Link.RejoinRefusal = h.o.Rejoin.Refusal()
 	f.LostTails = h.o.Rejoin.LostTails()

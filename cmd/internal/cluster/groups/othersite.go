@@ -11,7 +11,8 @@ type OtherSite interface {
 	// Contents returns the first of the contents, and perhaps some of the next.
 	Contents(ctx context.Context, group uint64, contents []message.Part) [][]byte
 	// Stream returns the first messages of a range of offsets, in the format of a stream's files.
-	Stream(ctx context.Context, group, stream, from, to uint64) []byte
+	// Without them, later says that the primary of this standby may still have them.
+	Stream(ctx context.Context, group, stream, from, to uint64) (data []byte, later bool)
 }
 
 // UseOtherSite sets the result of OtherSite.

@@ -236,9 +236,11 @@ func (f *Fetcher) fetch(ctx context.Context) bool {
 		return true
 	}
 	if site := f.groups.OtherSite(); site != nil {
-		if answer := site.Stream(ctx, group.ID, l.Stream, l.From, l.To); len(answer) > 0 {
+		answer, later := site.Stream(ctx, group.ID, l.Stream, l.From, l.To)
+		if len(answer) > 0 {
 			return f.fill(ctx, group, l.Stream, answer) == nil
 		}
+		silent = silent || later
 	}
 	if !silent {
 		f.log.Error("stream messages are lost: no node has them", "group", group.ID, "stream", l.Stream, "from", l.From, "to", l.To-1)

@@ -1,6 +1,7 @@
 // Package diskspeed decides whether a node's disk is slow, and whether the node should leave its
 // leaderships and new clients to other nodes. It uses the durations of the log's syncs. While a disk
-// of the cluster seems slow, an idle node syncs a small file once a second instead.
+// of the cluster seems slow, an idle node syncs a small file once a second instead. An idle
+// standby always does that every few seconds.
 //
 // Guarantees: a disk becomes slow, or recovers, only after 15 seconds of measurements that say so.
 // A node is avoided only while it knows another node that serves clients and is not slow. So neither

@@ -15,7 +15,13 @@ import (
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
-const stepInterval = time.Second
+const (
+	stepInterval = time.Second
+	// An idle standby probes its disk every proofSteps steps. A hanging disk would otherwise show only at the promotion.
+	proofSteps = 5
+	// stalledAfter is the age of an unfinished write from which a disk counts as stalled.
+	stalledAfter = 6 * time.Second
+)
 
 // Options connect a Monitor to its node.
 type Options struct {
@@ -27,6 +33,8 @@ type Options struct {
 	Waited func() time.Duration
 	// Peers returns the other nodes whose reports are current.
 	Peers func() []Peer
+	// Standby reports whether the node belongs to a standby. May be nil.
+	Standby func() bool
 }
 
 // Monitor measures a node's disk.
@@ -35,6 +43,7 @@ type Monitor struct {
 
 	log, probes syncs
 	probeDue    task.Signal
+	idleSteps   int                       // the steps since the last sync or probe; used only by step
 	probeBegan  atomic.Pointer[time.Time] // nil unless a probe is running
 
 	mu      sync.Mutex
@@ -87,7 +96,13 @@ func (m *Monitor) step() {
 	if idle {
 		s = probed
 	}
-	if waited := m.waited(); waited >= stepInterval {
+	m.idleSteps++
+	if s.taken {
+		m.idleSteps = 0
+	}
+	needsProof := m.idleSteps >= proofSteps && m.o.Standby != nil && m.o.Standby()
+	waited := m.waited()
+	if waited >= stepInterval {
 		s = sample{taken: true, sync: max(s.sync, waited)}
 	}
 	peers := m.o.Peers()
@@ -95,8 +110,9 @@ func (m *Monitor) step() {
 	m.mu.Lock()
 	before := m.verdict.report
 	m.verdict.step(s, peers)
+	m.verdict.report.Stalled = waited >= stalledAfter
 	now := m.verdict.report
-	probe := idle && m.verdict.needsSamples(peers)
+	probe := idle && (needsProof || m.verdict.needsSamples(peers))
 	m.avoided = nil
 	for _, p := range peers {
 		if p.Avoided {
@@ -145,6 +161,8 @@ func (m *Monitor) runProbes(ctx context.Context) {
 
 // probe times the sync of a small file.
 func (m *Monitor) probe() error {
+	m.probeBegan.Store(new(time.Now())) // a frozen file system already blocks the file's creation
+	defer m.probeBegan.Store(nil)
 	f, err := m.o.FS.Create(m.o.ProbePath, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
@@ -158,8 +176,6 @@ func (m *Monitor) probe() error {
 
 func (m *Monitor) timeSync(f vfs.File) error {
 	began := time.Now()
-	m.probeBegan.Store(&began)
-	defer m.probeBegan.Store(nil)
 	if err := f.SyncData(); err != nil {
 		return err
 	}

@@ -39,6 +39,8 @@ type Report struct {
 	Slow       bool  `json:"slow,omitempty"`
 	// Avoided is set if the node is slow, and another one can take its leaderships and new clients.
 	Avoided bool `json:"avoided,omitempty"`
+	// Stalled is set while a write has been waiting for several seconds.
+	Stalled bool `json:"stalled,omitempty"`
 }
 
 // Sync returns the typical duration of a sync, or 0 if that is not known.

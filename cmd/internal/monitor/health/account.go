@@ -1,6 +1,7 @@
 package health
 
 import (
+	"math"
 	"time"
 
 	"github.com/understudy-mq/understudy/link/wire"
@@ -14,6 +15,9 @@ type Account struct {
 }
 
 func (a Account) usable() bool { return a.Obstacle == "" && a.CompleteAge != nil }
+
+// lossSeconds returns CompleteAge, rounded up to a tenth of a second. The account must be usable.
+func (a Account) lossSeconds() float64 { return math.Floor(*a.CompleteAge*10+1) / 10 }
 
 func (a Account) betterThan(b Account) bool {
 	return a.usable() && (!b.usable() || *a.CompleteAge < *b.CompleteAge)

@@ -69,6 +69,10 @@ type Facts struct {
 
 	BackupWasContinuous bool
 
+	ClientPorts []string // the settings of the listeners for messaging clients that are on
+	LocalLogins bool     // auth-backends includes the cluster's own users
+	HasWitness  bool     // the setting witness is set
+
 	ShortExpiries []core.ShortExpiry // without the queues that are known to have no consumer in another fragment
 }
 
@@ -219,6 +223,8 @@ type Link struct {
 	Followers []api.LinkGroup
 	// Connections is nil except at the leader.
 	Connections *api.PlanConnections
+	// PrimaryEntrances is the primary's wire.Readiness.Entrances, or "" if that is unknown.
+	PrimaryEntrances string
 	// PassedOver is set if the primary is fenced in favour of another standby.
 	PassedOver bool
 }

@@ -24,7 +24,8 @@ var Unassessed = Fitness{Readiness: wire.Readiness{Obstacle: "it is starting"}}
 
 func (f *Facts) fitness() Fitness {
 	x := Fitness{Incomplete: f.incomplete()}
-	x.Logins = strings.Join(slices.Sorted(maps.Keys(f.LoginProbes)), " ")
+	x.Entrances = strings.Join(f.entrances(), " ")
+	x.AsksWitness = f.HasWitness && f.Link.Automatic == nil
 	hindrances := []string{api.ProblemMemory, api.ProblemDisk, api.ProblemLoginBackend}
 	if p := f.anyFinding(slices.Concat(shortages(f), silentBackends(f)), hindrances...); p != nil {
 		x.Hindrance = p.What
@@ -34,8 +35,8 @@ func (f *Facts) fitness() Fitness {
 		x.Obstacle = x.Incomplete
 	case f.halt() != nil:
 		x.Obstacle = "its replication has halted"
-	case f.anyFinding(damagedStreams(f), api.ProblemStreamLost) != nil:
-		x.Obstacle = "it has lost messages of a stream"
+	case f.disksStalled():
+		x.Obstacle = "its disks do not respond"
 	case !s.Ready:
 		x.Obstacle = "it is not ready: " + s.Reason
 	case s.Quorum.Tolerates < 0:
@@ -62,6 +63,63 @@ func (c *Cluster) incomplete() string {
 		}
 	}
 	return ""
+}
+
+// disksStalled reports whether too few voters of a group have a disk that responds.
+func (c *Cluster) disksStalled() bool {
+	stalled := map[uint64]bool{c.Self: c.DiskSpeed.Stalled}
+	for _, m := range c.answering() {
+		stalled[m.ID] = m.Report.DiskSpeed.Stalled
+	}
+	return slices.ContainsFunc(c.Groups, func(g Group) bool {
+		able, unable := 0, 0
+		for _, id := range g.Voters {
+			if is, answers := stalled[id]; is {
+				unable++
+			} else if answers {
+				able++
+			}
+		}
+		return unable > 0 && able <= len(g.Voters)/2
+	})
+}
+
+// loginPrefix marks a login backend among the entrances.
+const loginPrefix = "login:"
+
+// entrances returns the listeners and login backends of this node, as wire.Readiness names them.
+func (f *Facts) entrances() []string {
+	names := slices.Clone(f.ClientPorts)
+	if f.LocalLogins {
+		names = append(names, loginPrefix+"local")
+	}
+	for _, backend := range slices.Sorted(maps.Keys(f.LoginProbes)) {
+		names = append(names, loginPrefix+backend)
+	}
+	return names
+}
+
+// missingEntrances describes the listeners and login backends of the primary that a standby lacks, or returns "".
+func (f *Facts) missingEntrances(standby Account) string {
+	needed := f.entrances()
+	if f.Standby {
+		needed = strings.Fields(f.Link.PrimaryEntrances)
+	}
+	var missing []string
+	for _, name := range needed {
+		backend, logsIn := strings.CutPrefix(name, loginPrefix)
+		switch {
+		case !standby.usable() || slices.Contains(strings.Fields(standby.Entrances), name):
+		case logsIn:
+			missing = append(missing, "the login backend "+backend)
+		default:
+			missing = append(missing, "the listener "+name)
+		}
+	}
+	if len(missing) == 0 {
+		return ""
+	}
+	return list(missing)
 }
 
 // halt returns the finding that replication has halted, or nil. Only a group's leader notices that.
@@ -92,7 +150,15 @@ func unfitStandbys(f *Facts) []api.Problem {
 		return nil
 	}
 	for _, r := range f.Link.standbys() {
-		if a, known := f.account(r.Name); known && a.Obstacle != "" {
+		a, _ := f.account(r.Name)
+		if missing := f.missingEntrances(a); missing != "" {
+			return []api.Problem{{
+				ID: api.ProblemStandbyUnfit, Severity: api.Warning, About: r.Name, What: "The standby could not serve all clients",
+				Why:    sentence(r.Name + " has no settings for " + missing),
+				Remedy: "Give the nodes of both sites the same listeners and login backends, and restart them.",
+			}}
+		}
+		if a.Obstacle != "" {
 			return []api.Problem{{
 				ID: api.ProblemStandbyUnfit, Severity: api.Warning, About: r.Name, What: "The standby could not take over",
 				Why: sentence(r.Name + " reports: " + a.Obstacle), Remedy: "On the standby, run: understudy problems",

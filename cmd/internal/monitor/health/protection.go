@@ -3,8 +3,6 @@ package health
 import (
 	"cmp"
 	"fmt"
-	"maps"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -26,7 +24,7 @@ type Survey struct {
 // Protection returns what the loss of the primary's site would cost now. The real cost must never be higher, so every
 // doubt counts at once.
 func Protection(f *Facts, s Survey) api.Protection {
-	p := protection{api.Protection{Gaps: []string{}, Vhosts: []api.VhostLoss{}, BackupAge: f.BackupAge}}
+	p := protection{Protection: api.Protection{Gaps: []string{}, Vhosts: []api.VhostLoss{}, BackupAge: f.BackupAge}}
 	for _, m := range s.Modes {
 		p.Vhosts = append(p.Vhosts, api.VhostLoss{VhostMode: m})
 	}
@@ -46,6 +44,8 @@ func Protection(f *Facts, s Survey) api.Protection {
 	p.Summary = p.summary(f.Standby)
 	if p.Protected && !p.Automatic && needsForce(s.Sites, p.Standby) {
 		p.Summary += " That needs --force, because the list of sites does not name that standby as the successor."
+	} else if p.Protected && !p.Automatic && p.account.AsksWitness {
+		p.Summary += " That may need --force if the witness does not answer."
 	}
 	if p.Protected {
 		p.Summary += doubt(p.Connections)
@@ -70,7 +70,10 @@ func needsForce(sites []api.LinkSite, standby string) bool {
 	return hasOthers && !slices.ContainsFunc(sites, func(x api.LinkSite) bool { return x.Successor && is(x) })
 }
 
-type protection struct{ api.Protection }
+type protection struct {
+	api.Protection
+	account Account // that of the standby, once it is accepted
+}
 
 func (p *protection) gap(format string, args ...any) {
 	p.Gaps = append(p.Gaps, sentence(fmt.Sprintf(format, args...)))
@@ -103,7 +106,7 @@ func (p *protection) atPrimary(f *Facts, s Survey) {
 	case !r.Connected():
 		p.gap("The standby is not connected")
 	case !known:
-		p.gap("The standby has not reported whether it could serve, which release 0.6.0 and older cannot")
+		p.gap("The standby has not reported lately whether it could serve: it is hard to reach, or runs release 0.6.0 or older")
 	case p.accept(f, account):
 		since, point := s.SynchronousSince(r.Name), f.Now.Add(-duration(*account.CompleteAge))
 		p.addLosses(account, func(v *api.VhostLoss) bool {
@@ -142,6 +145,7 @@ func (p *protection) accept(f *Facts, a Account) bool {
 	case duration(*a.CompleteAge) > 2*laggingAfter: // the age includes the account's way
 		p.gap("The standby is %v behind", rounded(*a.CompleteAge))
 	}
+	p.account = a
 	p.addHindrances(f, a)
 	if failover := f.Link.Automatic; failover != nil && a.usable() {
 		p.Automatic = failover.Protected && strings.HasSuffix(p.Standby, failover.Standby)
@@ -157,10 +161,8 @@ func (p *protection) addHindrances(f *Facts, a Account) {
 	if a.Hindrance != "" {
 		p.gap("The standby would block or refuse clients: %s", a.Hindrance)
 	}
-	for _, backend := range slices.Sorted(maps.Keys(f.LoginProbes)) {
-		if a.usable() && !slices.Contains(strings.Fields(a.Logins), backend) {
-			p.gap("The standby has no settings for the login backend %s", backend)
-		}
+	if missing := f.missingEntrances(a); missing != "" {
+		p.gap("The standby has no settings for %s", missing)
 	}
 }
 
@@ -173,7 +175,7 @@ func (p *protection) addLosses(a Account, lossless func(*api.VhostLoss) bool) {
 			v.Loss = new(0.0)
 			v.InForce = v.Mode // a standby knows that only from the witness
 		case !v.Fragmented: // a message of any age can be on its way between two fragments
-			v.Loss = new(math.Floor(*a.CompleteAge*10+1) / 10)
+			v.Loss = new(a.lossSeconds())
 		}
 	}
 	p.gapIn("A failover may lose messages of any age in the fragmented %s", func(v api.VhostLoss) bool { return v.Loss == nil })
@@ -223,8 +225,12 @@ func (p *protection) summary(atStandby bool) string {
 			lossy++
 		}
 	}
-	if lossy == 0 {
+	if lossy == 0 && p.Automatic {
 		return text + " and nothing is lost."
+	}
+	if lossy == 0 { // only automatic failover makes changes through the HTTP API wait for the standby
+		return fmt.Sprintf("%s and no message is lost. Users, policies and other definitions of the last %.1f seconds may be lost.",
+			text, p.account.lossSeconds())
 	}
 	return fmt.Sprintf("%s. The last %.1f seconds may be lost in %d of %d vhosts.", text, worst, lossy, len(p.Vhosts))
 }

@@ -35,6 +35,8 @@ func TestTheStatedLossFollowsFromEvidence(t *testing.T) {
 		f.Members[1].Report.Standbys = map[string]Account{"standby-s": {CompleteAge: new(0.5)}}
 	}
 	ldap := func(f *Facts) { f.LoginProbes = map[string]string{"ldap": ""} }
+	mqtt := func(f *Facts) { f.ClientPorts = []string{"mqtt"} }
+	local := func(f *Facts) { f.LocalLogins = true }
 	alarmed := func(f *Facts) {
 		r := changed(healthy(), changes{asStandby, func(f *Facts) { f.Disk.Alarm = true }}).fitness().Readiness
 		r.CompleteUntil = start.Add(-time.Second).UnixMilli()
@@ -56,6 +58,8 @@ func TestTheStatedLossFollowsFromEvidence(t *testing.T) {
 		"a node without a quorum":  {changes{current, leaderless}, "? ?", "false This node serves no clients"},
 		"a stranded sidecar":       {changes{current, func(f *Facts) { f.Link.Connections = stranded }}, "0 1.1", "false Sidecars cannot"},
 		"a missing login backend":  {changes{current, ldap}, "0 1.1", "false The standby has no settings for the login backend ldap"},
+		"a missing listener":       {changes{current, mqtt}, "0 1.1", "false The standby has no settings for the listener mqtt"},
+		"no local users":           {changes{current, local}, "0 1.1", "false The standby has no settings for the login backend local"},
 		"an alarm at the standby":  {changes{alarmed}, "0 1.1", "false The standby would block"},
 		"at a standby":             {changes{asStandby}, "0.3 0.3", "true If the primary is lost now"},
 		"with a witness":           {changes{asStandby, guarded}, "0 0.3", "true If the primary is lost now, this site takes over"},
@@ -80,6 +84,34 @@ func TestTheStatedLossFollowsFromEvidence(t *testing.T) {
 		}
 		if plan := Plan(f, nil); f.Standby && (plan.Planned != p.Protected || (plan.Loss != nil) != p.Protected) {
 			t.Errorf("%s: the plan is %+v", name, plan)
+		}
+	}
+}
+
+func TestTheAnswerNamesWhatAManualFailoverLeavesOpen(t *testing.T) {
+	f := changed(healthy(), changes{asStandby, func(f *Facts) { f.HasWitness = true }})
+	account := f.fitness().Readiness
+	account.CompleteUntil = start.Add(-time.Second).UnixMilli()
+	f = changed(healthy(), changes{func(f *Facts) { f.Link.Readiness = map[string]wire.Readiness{"standby-s": account} }})
+	p := Protection(f, Survey{
+		Modes:            []api.VhostMode{{Vhost: "a", Mode: "sync", InForce: "sync"}},
+		SynchronousSince: func(string) map[string]time.Time { return map[string]time.Time{"a": start.Add(-time.Hour)} },
+		Connections:      func(string) *api.PlanConnections { return new(api.PlanConnections) },
+	})
+	for _, want := range []string{"no message is lost", "definitions of the last 1.1 seconds may be lost", "--force if the witness"} {
+		if !strings.Contains(p.Summary, want) {
+			t.Errorf("the answer lacks %q: %s", want, p.Summary)
+		}
+	}
+}
+
+func TestAStandbyNeedsAQuorumOfDisksThatRespond(t *testing.T) {
+	f := changed(healthy(), changes{asStandby})
+	f.Groups[1].Voters = []uint64{1, 2, 3}
+	for i, want := range []string{"", "its disks do not respond"} {
+		f.Members[i+1].Report.DiskSpeed.Stalled = true
+		if got := f.fitness().Obstacle; got != want {
+			t.Errorf("with %d stalled disks, the obstacle is %q", i+1, got)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/core/store/streams"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -34,7 +35,8 @@ type request struct {
 type page struct {
 	Data []byte `json:"data,omitempty"`
 	More bool   `json:"more,omitempty"`
-	Sum  []byte `json:"sum,omitempty"` // of the whole response, which can change between two pages
+	Lost bool   `json:"lost,omitempty"` // no node of the site has the first message of the stream's range
+	Sum  []byte `json:"sum,omitempty"`  // of the whole response, which can change between two pages
 }
 
 var pageQuery = groups.NewServedQuery[request, page]("link.repair")
@@ -51,7 +53,14 @@ func readPage(r *groups.Replica, q request) (page, error) {
 	}
 	sum := sha256.Sum256(data)
 	data = data[min(q.Skip, len(data)):]
-	return page{Data: data[:min(len(data), pageBytes)], More: len(data) > pageBytes, Sum: sum[:]}, nil
+	lost := len(data) == 0 && hasLost(r.State.Files(), q)
+	return page{Data: data[:min(len(data), pageBytes)], More: len(data) > pageBytes, Lost: lost, Sum: sum[:]}, nil
+}
+
+// hasLost reports whether a replica has asked all other nodes in vain for the first message of a request.
+func hasLost(files *streams.Set, q request) bool {
+	covers := func(l streams.Lack) bool { return l.Stream == q.Stream && l.From <= q.From && q.From < l.To }
+	return slices.ContainsFunc(files.Missing(), covers) && !slices.ContainsFunc(files.Lacking(), covers)
 }
 
 // readContents concatenates the leading contents that this cluster can read.

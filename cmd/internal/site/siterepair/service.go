@@ -72,7 +72,7 @@ func (s *Service) Contents(ctx context.Context, group uint64, contents []message
 	if len(names) == 0 {
 		return nil
 	}
-	data := s.fetch(ctx, request{Group: group, Names: names})
+	data, _ := s.fetch(ctx, request{Group: group, Names: names})
 	for _, name := range names {
 		if int(name.Size) > len(data) {
 			break
@@ -84,11 +84,13 @@ func (s *Service) Contents(ctx context.Context, group uint64, contents []message
 }
 
 // Stream implements groups.OtherSite.
-func (s *Service) Stream(ctx context.Context, group, stream, from, to uint64) []byte {
-	if !s.available() {
-		return nil
+func (s *Service) Stream(ctx context.Context, group, stream, from, to uint64) (data []byte, later bool) {
+	lost := false
+	if s.available() {
+		data, lost = s.fetch(ctx, request{Group: group, Stream: stream, From: from, To: to})
 	}
-	return s.fetch(ctx, request{Group: group, Stream: stream, From: from, To: to})
+	// A standby that gave the messages up on silence would count as complete, and take over without them.
+	return data, !lost && s.o.Groups.IsStandby() && len(s.o.Sources()) > 0
 }
 
 // available reports whether a request is worth the wait.
@@ -109,8 +111,8 @@ func (s *Service) answering() (nodes []link.SourceNode) {
 	return nodes
 }
 
-// fetch returns the whole response to a request, or nil.
-func (s *Service) fetch(ctx context.Context, q request) (data []byte) {
+// fetch returns the whole response to a request, or else nil and page.Lost.
+func (s *Service) fetch(ctx context.Context, q request) (data []byte, lost bool) {
 	for q.Primary = s.o.Primary(); q.Primary != "" && len(data) < responseBytes; q.Skip = len(data) {
 		p := s.fetchPage(ctx, q)
 		data = append(data, p.Data...)
@@ -118,11 +120,11 @@ func (s *Service) fetch(ctx context.Context, q request) (data []byte) {
 			continue
 		}
 		if sum := sha256.Sum256(data); bytes.Equal(sum[:], p.Sum) {
-			return data
+			return data, p.Lost
 		}
 		break
 	}
-	return nil
+	return nil, false
 }
 
 func (s *Service) fetchPage(ctx context.Context, q request) page {
@@ -133,7 +135,7 @@ func (s *Service) fetchPage(ctx context.Context, q request) page {
 	}
 	for _, n := range s.answering() {
 		var p page
-		if s.o.Call(ctx, n.Address, pathRead, q, &p) == nil && len(p.Data) > 0 {
+		if s.o.Call(ctx, n.Address, pathRead, q, &p) == nil && (len(p.Data) > 0 || p.Lost) {
 			return p
 		}
 	}

@@ -86,6 +86,9 @@ func (s *Site) addPrimary(l *health.Link) {
 		if n.Cluster == l.Primary && placement.CheckSite(n.Site) == nil && (l.Sites == nil || n.Error == "") {
 			l.Sites = map[string]string{l.Primary: n.Site}
 		}
+		if n.Cluster == l.Primary && n.Entrances != "" {
+			l.PrimaryEntrances = n.Entrances
+		}
 		if n.Alert != nil && n.Error == "" {
 			l.Alerts = append(l.Alerts, *n.Alert)
 		}

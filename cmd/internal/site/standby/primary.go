@@ -28,6 +28,7 @@ func (s *Site) serveLink(addRoutes func(*source.Server)) error {
 	o.Site = s.o.Name
 	o.Repairs = func() bool { return s.repairs.Load().Waits() }
 	o.LastBackup = s.o.LastBackup
+	o.Entrances = func() string { return s.health.Fitness().Entrances }
 	o.Clients = s.o.Addresses
 	o.Trusted = s.o.Pairing.Trusted
 	if o.Seeds, err = source.OpenSeedsOn(s.dir.FS(), s.dir.Path(SeedsDir), nil, s.log); err != nil {
