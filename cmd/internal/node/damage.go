@@ -81,8 +81,9 @@ func (n *Node) requireUsableData() error {
 		return err
 	}
 	if hasPeers {
-		if n.remembersCluster() && !id.Joined {
-			n.log.Warn("the directories log and store are missing or empty: the node waits for a copy from its cluster", "data", n.dir.Path())
+		if !id.Joined {
+			n.log.Warn("the directories log and store are missing or empty: the node waits for a copy from its cluster", "data", n.dir.Path(),
+				"remedy", "Start the other nodes. If a volume is not mounted, stop this node, mount it, and start the node again.")
 		}
 		return nil
 	}
@@ -92,11 +93,8 @@ func (n *Node) requireUsableData() error {
 
 // remembersCluster reports whether the node's identity proves that its cluster has formed. Nodes that have lost their logs
 // would otherwise found another one, and exclude the members that have the data. An initial snapshot and a rejoin
-// supply the id before the cluster forms.
-func (n *Node) remembersCluster() bool {
-	rejoined, _ := n.dir.Has(datadir.FormerDir)
-	return n.dir.Identity().ClusterID != "" && n.seed == nil && !rejoined
-}
+// supply the id earlier, but their clusters begin with one member, which needs no other's consent.
+func (n *Node) remembersCluster() bool { return n.dir.Identity().ClusterID != "" }
 
 // watchReads must precede the opening of a directory for salvageData.
 func (o *Options) watchReads() {
