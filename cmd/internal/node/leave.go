@@ -19,6 +19,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/lastbackup"
+	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/task"
 )
@@ -36,7 +37,7 @@ const (
 // clusterFiles are the files that belong to a node's cluster.
 var clusterFiles = []string{
 	datadir.LogDir, datadir.StoreDir, datadir.StreamsDir, datadir.ImagesDir, datadir.HistoryDir, pendingFile, loadedFile,
-	lastbackup.File,
+	lastbackup.File, standby.SeedFile,
 }
 
 // departure is the content of departureFile: a decision that the next start carries out.

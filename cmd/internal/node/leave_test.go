@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups/groupstest"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/core/coretest"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/replication"
@@ -227,4 +228,14 @@ func TestAGroupThatCannotBeReadCountsAsHoldingMessages(t *testing.T) {
 			t.Error("the group counts as empty")
 		}
 	})
+}
+
+// The record would give the new cluster the former one's id, and the node would refuse to start without that cluster's log.
+func TestARestoredNodeLeavesTheRecordOfItsSnapshotBehind(t *testing.T) {
+	n := loneNode(t, nil, datadir.Identity{})
+	groupstest.Must(t, errors.Join(n.dir.Replace(standby.SeedFile, []byte(`{"whole": true}`)), departure{Leave: true}.write(n.dir)))
+	groupstest.Must(t, n.depart())
+	if seed, err := standby.WholeSeed(n.dir); seed != nil || err != nil {
+		t.Errorf("the directory has %+v (error: %v)", seed, err)
+	}
 }
