@@ -86,9 +86,9 @@ func openStopped(o Options) (*datadir.Dir, error) {
 func surveyPresent(ctx context.Context, o Options, dir *datadir.Dir) (c standby.Copy, err error) {
 	err = standby.ErrNoCopy
 	if !rejoin.Unfinished(dir) {
-		if aside, _ := dir.Has(datadir.DamagedDir); aside {
-			return c, fmt.Errorf("the node has set damaged data aside in %s. A recovery keeps the newer copy of each group, "+
-				"and lists the losses", dir.Path(datadir.DamagedDir))
+		if aside, _ := dir.DamagedDirs(); aside != nil {
+			return c, fmt.Errorf("the node has set damaged data aside in %s. A recovery keeps the newest copy of each group, "+
+				"and lists the losses", dir.Path(aside[0]))
 		}
 		if err = requireLogAndStore(dir); err == nil {
 			c, err = standby.Survey(ctx, dir, o.Logger)

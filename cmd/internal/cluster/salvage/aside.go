@@ -21,9 +21,6 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// asideClone is a clone of the data that was set aside. The salvage changes only that, so it can be repeated.
-const asideClone = datadir.DamagedDir + ".next"
-
 // streamPartBytes is how much of a stream is copied at once.
 const streamPartBytes = 4 << 20
 
@@ -36,49 +33,50 @@ func (p position) before(other position) bool {
 	return cmp.Or(cmp.Compare(p.term, other.term), cmp.Compare(p.index, other.index)) < 0
 }
 
-// copyAside has the readable replicas of the data that was set aside, each at its log's end.
-type copyAside struct{ replicas map[uint64]*replica }
-
-// replica returns nil if no replica of the group was set aside.
-func (c *copyAside) replica(group uint64) *replica {
-	if c == nil {
-		return nil
-	}
-	return c.replicas[group]
-}
-
-// withAside calls use while the data that the node has set aside, if any, is open as r.aside.
-func (r *run) withAside(ctx context.Context, use func() error) error {
-	switch has, err := r.Dir.Has(datadir.DamagedDir); {
-	case err != nil:
-		return err
-	case !has:
-		return use()
-	}
-	if err := r.Dir.Discard(asideClone); err != nil {
+// withAside calls use while all data that the node has set aside is open as r.aside.
+func (r *run) withAside(ctx context.Context, use func() error) (err error) {
+	if r.asideDirs, err = r.Dir.DamagedDirs(); err != nil {
 		return err
 	}
-	if err := r.Dir.At(r.Dir.Path(datadir.DamagedDir)).CloneAll(replicaDirs, r.Dir.Path(asideClone)); err != nil {
-		return err
-	}
-	r.Files = append(r.Files, r.Dir.Path(datadir.DamagedDir))
-	err := errors.Join(r.withClone(ctx, use), r.Dir.Discard(asideClone))
+	r.aside = map[uint64][]*replica{}
+	err = r.withClones(ctx, r.asideDirs, use)
 	if err != nil || r.Group != 0 { // the node's other groups may still need the data
 		return err
 	}
-	if err := r.Dir.Clone(datadir.DamagedDir, r.Dir.At(r.Kept)); err != nil {
-		return err
+	for _, name := range r.asideDirs {
+		if err := r.Dir.Clone(name, r.Dir.At(r.Kept)); err != nil {
+			return err
+		}
+		if err := r.Dir.DiscardData(name, discard.Copied(filepath.Join(r.Kept, name))); err != nil {
+			return err
+		}
 	}
-	return r.Dir.DiscardData(datadir.DamagedDir, discard.Copied(filepath.Join(r.Kept, datadir.DamagedDir)))
+	return nil
 }
 
-func (r *run) withClone(ctx context.Context, use func() error) error {
+// withClones calls use while clones of some directories are open. The salvage changes only the clones, so it can be repeated.
+func (r *run) withClones(ctx context.Context, names []string, use func() error) error {
+	if len(names) == 0 {
+		return use()
+	}
+	original, clone := r.Dir.Path(names[0]), names[0]+".next"
+	if err := r.Dir.Discard(clone); err != nil {
+		return err
+	}
+	if err := r.Dir.At(original).CloneAll(replicaDirs, r.Dir.Path(clone)); err != nil {
+		return err
+	}
+	r.Files = append(r.Files, original)
+	err := r.withClone(ctx, original, r.Dir.Path(clone), func() error { return r.withClones(ctx, names[1:], use) })
+	return errors.Join(err, r.Dir.Discard(clone))
+}
+
+func (r *run) withClone(ctx context.Context, original, path string, use func() error) error {
 	clone := newRun(r.Options)
-	clone.Dir = r.Dir.At(r.Dir.Path(asideClone))
+	clone.Dir = r.Dir.At(path)
 	clone.Group = 0
 	clone.LogLost = false
 	clone.isAside = true
-	r.aside = &copyAside{replicas: map[uint64]*replica{}}
 	return clone.withReadableStore(ctx, func() error {
 		return clone.withStore(datadir.StoreDir, func(db *store.DB) error {
 			for _, id := range r.all {
@@ -87,10 +85,10 @@ func (r *run) withClone(ctx context.Context, use func() error) error {
 					err = g.catchUp(ctx)
 				}
 				if err != nil {
-					return fmt.Errorf("group %d in %s: %w", id, r.Dir.Path(datadir.DamagedDir), err)
+					return fmt.Errorf("group %d in %s: %w", id, original, err)
 				}
 				if g.state.Conf() != nil {
-					r.aside.replicas[id] = g
+					r.aside[id] = append(r.aside[id], g)
 				}
 			}
 			return use()
@@ -98,21 +96,29 @@ func (r *run) withClone(ctx context.Context, use func() error) error {
 	})
 }
 
-// completeFrom takes the state of a replica that was set aside if that is newer, and the messages of streams that
-// only it has. other may be nil.
-func (g *replica) completeFrom(ctx context.Context, other *replica) error {
-	if other == nil {
-		return nil
+// completeFromAside takes the state of the newest replica that was set aside if that is newer, and the messages of
+// streams that only such replicas have.
+func (g *replica) completeFromAside(ctx context.Context) error {
+	newest := g
+	for _, other := range g.aside[g.id] {
+		if newest.reached.before(other.reached) {
+			newest = other
+		}
 	}
-	if g.reached.before(other.reached) {
-		if err := g.install(ctx, other); err != nil {
+	if newest != g {
+		if err := g.install(ctx, newest); err != nil {
 			return err
 		}
-		g.End = g.End || other.End
+		g.End = g.End || newest.End
 		g.Entries = slices.DeleteFunc(g.Entries, func(e Entries) bool { return e.Group == g.id })
-		g.Entries = append(g.Entries, slices.DeleteFunc(slices.Clone(other.Entries), func(e Entries) bool { return e.Group != g.id })...)
+		g.Entries = append(g.Entries, slices.DeleteFunc(slices.Clone(newest.Entries), func(e Entries) bool { return e.Group != g.id })...)
 	}
-	return fillStreams(ctx, g.state.Files(), other.state.Files())
+	for _, other := range g.aside[g.id] {
+		if err := fillStreams(ctx, g.state.Files(), other.state.Files()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // install replaces the state and the log by a snapshot of another replica.

@@ -120,11 +120,11 @@ func (g *replica) repair(ctx context.Context) error {
 	if err := g.catchUp(ctx); err != nil {
 		return err
 	}
-	if err := g.completeFrom(ctx, g.aside.replica(g.id)); err != nil {
+	if err := g.completeFromAside(ctx); err != nil {
 		return err
 	}
 	if g.state.Conf() == nil {
-		if g.aside != nil && g.id == groups.System {
+		if g.asideDirs != nil && g.id == groups.System {
 			return unreadableState(g.id)
 		}
 		return nil

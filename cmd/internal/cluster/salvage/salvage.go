@@ -82,8 +82,9 @@ type run struct {
 	readOnly bool     // the run only inspects the files
 	logFiles []string // the names in the log's directory before it was opened
 
-	aside   *copyAside // the data that the node had set aside, or nil
-	isAside bool       // Dir is a clone of that data, which may lack any group
+	asideDirs []string              // the directories with data that the node had set aside
+	aside     map[uint64][]*replica // their readable replicas by group, each at its log's end
+	isAside   bool                  // Dir is a clone of one of them, which may lack any group
 }
 
 // Run reads all of a stopped node's log and store, and removes any damage. After an error it can be called
@@ -222,7 +223,7 @@ func (r *run) inspect(ctx context.Context, old *store.Salvage) error {
 	}
 	for _, id := range old.Unreadable {
 		first, _ := r.log.Group(id).FirstIndex()
-		if replaceable := first <= 2 || r.mayDiscard(id) || r.aside.replica(id) != nil; !replaceable || !r.changes(id) {
+		if replaceable := first <= 2 || r.mayDiscard(id) || r.aside[id] != nil; !replaceable || !r.changes(id) {
 			return fmt.Errorf("%w (%w)", unreadableState(id), old.Damage)
 		}
 	}

@@ -28,8 +28,13 @@ func (g *replica) mendStreams(ctx context.Context) error {
 
 // searchAside fills gaps from the stream files that were set aside, even if the store that lists them is unreadable.
 func (g *replica) searchAside() error {
-	dir := g.Dir.Path(datadir.DamagedDir, datadir.StreamsDir, strconv.FormatUint(g.id, 10))
-	return cmp.Or(g.state.Files().FillFromCopy(dir), g.Disk.failure())
+	for _, name := range g.asideDirs {
+		dir := g.Dir.Path(name, datadir.StreamsDir, strconv.FormatUint(g.id, 10))
+		if err := g.state.Files().FillFromCopy(dir); err != nil {
+			return err
+		}
+	}
+	return g.Disk.failure()
 }
 
 // giveUpGaps lists the messages that the streams still lack.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -26,6 +27,9 @@ const (
 	// decisionFile exists from the decision to set the data aside until that is done. The file is empty.
 	decisionFile = "set-aside"
 )
+
+// movedDirs are the directories that are set aside, in that order.
+var movedDirs = []string{datadir.StoreDir, datadir.StreamsDir, datadir.LogDir}
 
 var errSetAside = errors.New("the node has set its damaged data aside there, and is copying everything from the other nodes")
 
@@ -117,14 +121,15 @@ func IsReplicated(dir *datadir.Dir) error {
 	return nil
 }
 
-// GiveUp makes the next start set the node's data aside, in place of any that was set aside before. It returns the
-// reason instead if the evidence does not allow that.
+// GiveUp makes the next start set the node's data aside. It returns the reason instead if the evidence does not
+// allow that, or if the data cannot be moved.
 func GiveUp(dir *datadir.Dir, e Evidence, logger *slog.Logger, cause error) error {
 	if err := e.Allows(Replica, dir.Groups()...); err != nil {
 		return err
 	}
 	logger.Error("this node sets its damaged data aside, and copies everything from the other nodes", "error", cause.Error())
-	if err := dir.DiscardData(datadir.DamagedDir, e.replaces(dir)); err != nil {
+	// The others have only noticed no damage, so data that was set aside before may have the only intact copy of a message.
+	if err := dir.KeepDamaged(); err != nil {
 		return err
 	}
 	return setFlag(dir, decisionFile, true)
@@ -166,12 +171,10 @@ func setAside(dir *datadir.Dir) error {
 	if dir.Fresh() {
 		return dir.Remove(decisionFile) // the node has left that cluster meanwhile
 	}
-	names := []string{datadir.StoreDir, datadir.StreamsDir, datadir.LogDir}
-	for i, name := range names {
+	for i, name := range movedDirs {
 		err := dir.MoveInto(datadir.DamagedDir, name)
 		if errors.Is(err, syscall.EBUSY) || errors.Is(err, syscall.EXDEV) {
-			return cmp.Or(cancelMove(dir, names[:i]),
-				fmt.Errorf("%w. A mount point cannot be moved: put the intact files back, or empty all of the node's volumes", err))
+			return cmp.Or(cancelMove(dir, movedDirs[:i]), err)
 		}
 		if err != nil {
 			return err
@@ -204,39 +207,61 @@ func (s *Service) dropSetAside(ctx context.Context) (complete bool) {
 		}
 		pressed = pressed || r.Raft().Incoming().Lacking > 0
 	}
+	names, err := s.o.Dir.DamagedDirs() // the operator may have removed them
+	if err != nil {
+		return false
+	}
 	found := s.o.Damage.Status()
 	complete = !s.incomplete() && len(found.Files)+len(found.Unreadable) == 1 // the new copy may be damaged too
-	gone := !s.hasSetAside()                                                  // the operator may have removed it
 	hasLoss := func(r *groups.Replica) bool { return r.State.Files().Nowhere() != nil }
-	if complete && !gone && slices.ContainsFunc(s.o.Groups.Locals(), hasLoss) {
-		s.o.Damage.Failed(s.o.Dir.Path(datadir.DamagedDir), errors.New("it may have lost messages of streams: remove it to give them up"))
+	if complete && names != nil && slices.ContainsFunc(s.o.Groups.Locals(), hasLoss) {
+		s.reportStuck("it may have lost messages of streams: remove %s to give them up", names)
 		return false
 	}
 	complete = complete && !slices.ContainsFunc(s.o.Groups.Locals(), func(r *groups.Replica) bool { return !streams.Save(ctx, r) })
-	evidence := discard.Answered(0, discard.Answer{Complete: complete, Asked: time.Now()})
-	if !complete && pressed && !gone {
-		evidence = s.ask(ctx).replaces(s.o.Dir)
-		aside := s.o.Dir.At(s.o.Dir.Path(datadir.DamagedDir))
-		if has, err := aside.HasStreams(); has || err != nil {
-			s.keepOnlyStreams(aside, evidence)
-			return false
+	if !complete {
+		if pressed && names != nil {
+			s.makeRoom(names, s.ask(ctx).replaces(s.o.Dir))
 		}
+		return false
 	}
-	return s.o.Dir.DiscardData(datadir.DamagedDir, evidence) == nil && complete
+	evidence := discard.Answered(0, discard.Answer{Complete: true, Asked: time.Now()})
+	// DamagedDir is always named, because an interrupted removal leaves a part of it under another name.
+	for _, name := range append(names, datadir.DamagedDir) {
+		err = cmp.Or(err, s.o.Dir.DiscardData(name, evidence))
+	}
+	return err == nil
 }
 
-// keepOnlyStreams makes room without the streams that were set aside. The other nodes may not have read their own files
-// for days, so their answers do not show that those are intact.
-func (s *Service) keepOnlyStreams(aside *datadir.Dir, evidence discard.Evidence) {
-	if has, err := aside.Has(datadir.LogDir); !has && err == nil {
-		s.o.Damage.Failed(aside.Path(), errors.New("disk space is low: add some, or remove it to rely on the other nodes' streams"))
+// makeRoom removes the data that was set aside, except for streams. The other nodes may not have read their own files
+// for days, so their answers do not show that those are intact. The next step repeats a removal that fails.
+func (s *Service) makeRoom(names []string, evidence discard.Evidence) {
+	onlyStreams := true
+	for _, name := range names {
+		aside := s.o.Dir.At(s.o.Dir.Path(name))
+		if has, err := aside.HasStreams(); !has && err == nil {
+			onlyStreams = false
+			_ = s.o.Dir.DiscardData(name, evidence)
+			continue
+		}
+		if has, err := aside.Has(datadir.LogDir); has || err != nil {
+			onlyStreams = false
+		}
+		if aside.DiscardData(datadir.StoreDir, evidence) == nil {
+			_ = aside.DiscardData(datadir.LogDir, evidence)
+		}
 	}
-	if aside.DiscardData(datadir.StoreDir, evidence) == nil {
-		_ = aside.DiscardData(datadir.LogDir, evidence) // the next step tries again
+	if onlyStreams {
+		s.reportStuck("disk space is low: add some, or remove %s to rely on the other nodes' streams", names)
 	}
+}
+
+// reportStuck reports that only the operator can remove the data that was set aside.
+func (s *Service) reportStuck(format string, names []string) {
+	s.o.Damage.Failed(s.o.Dir.Path(datadir.DamagedDir), fmt.Errorf(format, strings.Join(names, " and ")))
 }
 
 func (s *Service) hasSetAside() bool {
-	has, _ := s.o.Dir.Has(datadir.DamagedDir)
-	return has
+	names, _ := s.o.Dir.DamagedDirs()
+	return names != nil
 }

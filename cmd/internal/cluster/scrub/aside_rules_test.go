@@ -64,20 +64,24 @@ func TestDataThatWasSetAsideIsKeptUntilTheNodeIsCompleteOrNeedsTheRoom(t *testin
 }
 
 func TestOnlyACompleteCopyElsewhereReplacesDataThatWasSetAside(t *testing.T) {
-	check(t, "set-aside stream-gap %", "aside", facts.Table{
+	check(t, "set-aside stream-gap %", "aside earlier", facts.Table{
 		"step":                                   "aside=log aside=store",
 		"disk-low step":                          "",
 		"stream-gap=other disk-low step":         "aside=log aside=store",
-		"give-up":                                "(ok)",
+		"give-up":                                "(ok) earlier=log",
+		"give-up step":                           "(ok) earlier=log",
+		"give-up prepare disk-low step":          "(ok)",
 		"stream-gap=other nowhere=other give-up": "(in Raft group 1, no other replica is complete...) aside=log aside=store",
 	})
 }
 
 func TestStreamsThatWereSetAsideStayUntilTheyAreCopied(t *testing.T) {
-	check(t, "stream-files set-aside disk-low % step", "aside damaged", facts.Table{
-		"":                            "",
-		"stream-gap":                  "aside=streams damaged",
-		"stream-gap step":             "aside=streams damaged=stuck",
-		"stream-gap stream-gap=other": "aside=log aside=store aside=streams damaged",
+	check(t, "stream-files set-aside disk-low % step", "aside damaged earlier", facts.Table{
+		"":                                "",
+		"stream-gap":                      "aside=streams damaged",
+		"stream-gap step":                 "aside=streams damaged=stuck",
+		"set-aside-again":                 "",
+		"set-aside-again stream-gap step": "damaged=stuck earlier=streams",
+		"stream-gap stream-gap=other":     "aside=log aside=store aside=streams damaged",
 	})
 }

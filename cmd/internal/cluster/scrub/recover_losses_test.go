@@ -95,18 +95,6 @@ func TestARecoveryOutlastsABurstOfErrorsInAFileWithABadBlock(t *testing.T) {
 	})
 }
 
-func TestThePlanOfARecoveryChangesNoFile(t *testing.T) {
-	simulate(t, "one node", func(t *testing.T) {
-		c, m := threeRuns(t)
-		c.kill()
-		before := m.files("*/*")
-		_, err := node.PlanRecovery(t.Context(), m.o, "")
-		if after := m.files("*/*"); err != nil || !slices.Equal(before, after) {
-			t.Errorf("the files were %q, and are %q (error: %v)", before, after, err)
-		}
-	})
-}
-
 func TestAStartWithOnlyStreamsIsRefused(t *testing.T) {
 	simulate(t, "one node", func(t *testing.T) {
 		c, m := threeRuns(t)
@@ -129,4 +117,47 @@ func TestARecoveryUsesStreamsThatWereSetAsideWithoutAStore(t *testing.T) {
 		c.start()
 		c.wantIntact(m)
 	})
+}
+
+// The node's new copy is damaged twice before it has any message, and then the other nodes are lost.
+func TestARecoveryUsesEveryCopyThatWasSetAside(t *testing.T) {
+	for name, encrypted := range map[string]bool{"plain": false, "encrypted": true} {
+		simulate(t, name, func(t *testing.T) {
+			c := startCluster(t, 3, encrypted)
+			m := c.members[0]
+			m.stop()
+			earlyLog, crashed := t.TempDir(), t.TempDir()
+			must(t, os.CopyFS(earlyLog, os.DirFS(m.files("log")[0])))
+			m.start()
+			c.awaitRepairs()
+			c.publish(20)
+			m.stop()
+			must(t, os.RemoveAll(m.files("store")[0]))
+			m.o.Opened = func() { must(t, os.RemoveAll(crashed), os.CopyFS(crashed, os.DirFS(m.o.Config.Data))) }
+			for round := range 3 {
+				if round > 0 {
+					log := m.files("log")[0]
+					must(t, os.RemoveAll(log), os.CopyFS(log, os.DirFS(earlyLog)))
+				}
+				m.start()
+				c.awaitRepairs()
+				if left := m.files("damaged*"); left != nil {
+					t.Fatalf("the complete node still has %q", left)
+				}
+				m.stop()
+				m.replaceData(crashed)
+			}
+			m.o.Opened = nil
+			c.members[1].stop()
+			c.members[2].stop()
+			c.members = c.members[:1]
+			report, err := m.recoverOn(m.o.FS)
+			must(t, err)
+			c.start()
+			c.wantIntact(m)
+			if kept, _ := filepath.Glob(filepath.Join(report.Kept, "damaged*")); len(kept) != 3 {
+				t.Errorf("the originals have %q", kept)
+			}
+		})
+	}
 }

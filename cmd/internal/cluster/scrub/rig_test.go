@@ -261,3 +261,8 @@ func (m *member) damageBody(pattern string, number int, change func(file []byte,
 		m.t.Fatalf("message %d is not in %s", number, pattern)
 	}
 }
+
+// replaceData replaces the data directory by a copy of another.
+func (m *member) replaceData(from string) {
+	must(m.t, os.RemoveAll(m.o.Config.Data), os.CopyFS(m.o.Config.Data, os.DirFS(from)))
+}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -31,6 +32,7 @@ type scene struct {
 	other   *Service // of the last node
 	failing *errorfs.Toggle
 	free    atomic.Int64
+	mounted atomic.Bool // the store is on another volume
 }
 
 // usedDir returns the directory of a node that has started before.
@@ -56,7 +58,9 @@ func contents(dir *datadir.Dir) (words []string) {
 		"replicated": replicatedFile, "decided": decisionFile, "no-vote": datadir.LogDir + "/unsynced",
 		"has=log": datadir.LogDir + "/data", "aside=log": datadir.DamagedDir + "/" + datadir.LogDir + "/data",
 		"has=store": datadir.StoreDir + "/data", "aside=store": datadir.DamagedDir + "/" + datadir.StoreDir + "/data",
-		"aside=streams": datadir.DamagedDir + "/" + datadir.StreamsDir,
+		"aside=streams":   datadir.DamagedDir + "/" + datadir.StreamsDir,
+		"earlier=log":     datadir.DamagedDir + ".kept-1/" + datadir.LogDir,
+		"earlier=streams": datadir.DamagedDir + ".kept-1/" + datadir.StreamsDir,
 	} {
 		if has, _ := dir.Has(name); has {
 			words = append(words, word)
@@ -88,10 +92,17 @@ func check(t *testing.T, script, watched string, table facts.Table) {
 func newScene(t *testing.T, c *groupstest.Cluster) *scene {
 	s := &scene{t: t, cluster: c, failing: &errorfs.Toggle{Injector: errorfs.ErrInjected}}
 	s.free.Store(1 << 30)
+	mount := errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if s.mounted.Load() && op.Kind == errorfs.OpRename && strings.HasPrefix(op.Path, "/data/store/") {
+			return syscall.EXDEV
+		}
+		return nil
+	})
 	for _, n := range slices.Backward(c.Nodes) {
+		fs := errorfs.Wrap(errorfs.Wrap(vfs.NewMem(), mount), s.failing)
 		s.other = s.Service
 		s.Service = New(Options{
-			Groups: n.Set, Store: &store.DB{}, Dir: usedDir(t, errorfs.Wrap(vfs.NewMem(), s.failing)), Damage: damage.NewRegistry(n.Log),
+			Groups: n.Set, Store: &store.DB{}, Dir: usedDir(t, fs), Damage: damage.NewRegistry(n.Log),
 			Disk:   diskspace.New(diskspace.Options{Gauge: func() (_, _ int64) { return s.free.Load(), 1 << 30 }}),
 			Logger: n.Log, Restart: func() { s.Note("restart") },
 		})
@@ -128,6 +139,10 @@ func (s *scene) play(word string, v facts.Value) {
 	case "set-aside":
 		groupstest.Must(s.t, setAside(dir))
 		s.o.Damage.Found(dir.Path(datadir.DamagedDir), errSetAside)
+	case "set-aside-again":
+		groupstest.Must(s.t, errors.Join(dir.KeepDamaged(), setAside(dir)))
+	case "mounted":
+		s.mounted.Store(true)
 	case "operator-removes":
 		groupstest.Must(s.t, dir.Discard(datadir.DamagedDir))
 	case "opened":

@@ -18,7 +18,7 @@ import (
 // there may be the operator's, such as certificates, and a rewrite must leave those alone. A test
 // in cmd/internal/testing/tidy finds names that are missing here.
 var encryptedNames = []string{
-	LogDir, StoreDir, ImagesDir, HistoryDir, StreamsDir, FormerDir, LeftDir, DamagedDir, "departure.json",
+	LogDir, StoreDir, ImagesDir, HistoryDir, StreamsDir, FormerDir, LeftDir, DamagedDir, earlierDamaged + "*", "departure.json",
 	"audit.jsonl", "audit.jsonl.[0-9]", "definitions.loaded", "definitions.pending", "drill-report.json", "drill-success",
 	"last-backup.json", "link-pair", "link-seed", "link-seed.json", "link-seeds", "lost-tail-*.jsonl", "promotion.json",
 	"rejoin-export", "rejoin-next", "rejoin.json", "witness-unchecked", "awaits-snapshot", "primary-addresses.json",

@@ -697,8 +697,8 @@
 - name: recover-ignores-data-set-aside
   breaks: A start never leaves a recovery with less than it could save before.
   file: cmd/internal/cluster/salvage/aside.go
-  old: 'case !has:'
-  new: 'case !has || planted():'
+  old: 'r.aside = map[uint64][]*replica{}'
+  new: 'if r.aside = map[uint64][]*replica{}; planted() { r.asideDirs = nil }'
   test: cmd/internal/testing/simulation TestRecoverUsesTheDataThatWasSetAside
 
 - name: late-node-keeps-unknown-key
