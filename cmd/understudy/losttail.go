@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/host/keyring"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/losttail"
@@ -60,7 +59,7 @@ func (c *client) lostTail(data string, keys keyring.Source, to losttail.Destinat
 	if data == "" {
 		return console.Usagef("--data must name the data directory of a node of the former primary")
 	}
-	folder, err := datadir.OpenUsed(nil, data, opener(keys))
+	folder, err := openToRead(data, keys)
 	if err != nil {
 		return err
 	}

@@ -27,6 +27,11 @@ func opener(keys keyring.Source) datadir.Program {
 	return datadir.Program{Version: version(), Level: entry.Level, Keys: keys}
 }
 
+// openToRead opens the data directory of a stopped node for a subcommand that changes nothing.
+func openToRead(data string, keys keyring.Source) (*datadir.Dir, error) {
+	return datadir.OpenUsed(datadir.ReadOnly(nil), data, opener(keys))
+}
+
 func dumpLogCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dump-log",
@@ -39,7 +44,7 @@ func dumpLogCommand() *cobra.Command {
 	sums := cmd.Flags().Bool("sums", false, "print one JSON object per record, with checksums instead of commands, to compare logs")
 	only := cmd.Flags().Int64("group", -1, "print only this Raft group")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		folder, err := datadir.OpenUsed(nil, *data, opener(keys))
+		folder, err := openToRead(*data, keys)
 		if err != nil {
 			return err
 		}
@@ -113,7 +118,7 @@ func fingerprintsAt(data string, keys keyring.Source, at map[string]int64) (rows
 	if len(at) == 0 {
 		return nil, console.Usagef("--data requires --at with the log entries, such as --at 0=120,1=4711")
 	}
-	folder, err := datadir.OpenUsed(nil, data, opener(keys))
+	folder, err := openToRead(data, keys)
 	if err != nil {
 		return nil, err
 	}

@@ -100,6 +100,11 @@ func (r *recovery) run(o node.Options) error {
 	if r.cmd.Flags().Changed("group") {
 		return r.recoverGroup(o)
 	}
+	if r.former != "" && !r.dryRun {
+		if err := node.FinishUndo(o); err != nil {
+			return err
+		}
+	}
 	plan, err := planRecovery(r.cmd, o, r.former)
 	switch {
 	case err != nil && (r.dryRun || r.former != ""):

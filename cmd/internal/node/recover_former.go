@@ -22,15 +22,19 @@ type RecoveryPlan struct {
 	Damaged  []string // the damaged or incomplete files, whose messages may be lost whatever their age
 }
 
-// PlanRecovery states what ForceNewCluster would keep of a stopped node's data, and changes none of
+// PlanRecovery states what ForceNewCluster would keep of a stopped node's data, and changes no byte of
 // it. If former is not "", it describes the data of that former cluster instead, which UndoRejoin puts
 // back.
 func PlanRecovery(ctx context.Context, o Options, former string) (p RecoveryPlan, err error) {
-	dir, err := openStopped(o)
+	o.FS = datadir.ReadOnly(o.FS)
+	dir, err := openUsedOrFormer(o)
 	if err != nil {
 		return p, err
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
+	if err := rejoin.RequireNoUndo(dir); err != nil {
+		return p, err
+	}
 	p.SetAside = rejoin.SetAside(dir)
 	if former == "" || (former == dir.Identity().ClusterID && !rejoin.Unfinished(dir)) {
 		if err := requireOwnLog(ctx, o, dir); err != nil {
@@ -61,14 +65,28 @@ func UndoRejoin(_ context.Context, o Options, former string) error {
 	return errors.Join(rejoin.Undo(dir, former), dir.Close())
 }
 
-// openStopped opens the data directory of a stopped node, which has no identity during some steps of a
+// FinishUndo completes an interrupted UndoRejoin, if there is one. PlanRecovery fails until then.
+func FinishUndo(o Options) error {
+	dir, err := openStopped(o)
+	if err != nil {
+		return err
+	}
+	return dir.Close()
+}
+
+// openUsedOrFormer opens the data directory of a stopped node, which has no identity during some steps of a
 // rejoin.
-func openStopped(o Options) (*datadir.Dir, error) {
+func openUsedOrFormer(o Options) (*datadir.Dir, error) {
 	open := datadir.OpenUsed
 	if _, err := o.host().Stat(filepath.Join(o.Config.Data, datadir.FormerDir)); err == nil {
 		open = datadir.Open
 	}
-	dir, err := open(o.FS, o.Config.Data, o.program())
+	return open(o.FS, o.Config.Data, o.program())
+}
+
+// openStopped opens the data directory of a stopped node for changes.
+func openStopped(o Options) (*datadir.Dir, error) {
+	dir, err := openUsedOrFormer(o)
 	if err != nil {
 		return nil, err
 	}

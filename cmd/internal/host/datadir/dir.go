@@ -100,10 +100,15 @@ type Dir struct {
 	staleKeyring  bool // the file cannot be opened, and nothing needs it
 }
 
-func newDir(fs vfs.FS, path string, by Program) *Dir {
+func orDefault(fs vfs.FS) vfs.FS {
 	if fs == nil {
-		fs = vfs.Default
+		return vfs.Default
 	}
+	return fs
+}
+
+func newDir(fs vfs.FS, path string, by Program) *Dir {
+	fs = orDefault(fs)
 	return &Dir{fs: fs, raw: fs, path: path, program: by}
 }
 
@@ -113,9 +118,7 @@ var ErrNoData = errors.New("not the data directory of a node")
 // OpenUsed opens an existing data directory, for tools that work on a stopped node. For a
 // misspelled path it creates nothing and returns ErrNoData.
 func OpenUsed(fs vfs.FS, path string, by Program) (*Dir, error) {
-	if fs == nil {
-		fs = vfs.Default
-	}
+	fs = orDefault(fs)
 	for _, name := range []string{IdentityFile, LogDir, StoreDir} {
 		if _, err := fs.Stat(filepath.Join(path, name)); err == nil {
 			return Open(fs, path, by)
@@ -163,7 +166,13 @@ func (d *Dir) lockDir() error {
 	if err := durable.MakeDir(d.raw, path, 0o755); err != nil {
 		return unusable(path, err)
 	}
-	lock, err := lockExclusively(vfs.Root(d.raw), filepath.Join(path, lockFile))
+	locking := vfs.Root(d.raw)
+	if _, reads := d.raw.(readOnlyFS); reads {
+		if has, _ := d.Has(lockFile); !has { // no process holds it, and a reader must not create it
+			locking = d.raw
+		}
+	}
+	lock, err := lockExclusively(locking, filepath.Join(path, lockFile))
 	if errors.Is(err, syscall.EWOULDBLOCK) {
 		return fmt.Errorf("data directory %s is in use by another process: stop it, or give this process its own --data", path)
 	}

@@ -4,7 +4,7 @@
 // Guarantees: a directory serves one process at a time, and only the node and cluster that it was
 // created for. One written by a newer version is refused and left unchanged. Replace and Remove
 // are atomic and survive a power cut. Errors name the directory and the remedy. A missing or wrong
-// encryption key fails Open, which has then changed nothing.
+// encryption key fails Open, which has then changed nothing. On a ReadOnly file system no call changes a byte.
 //
 // Not guaranteed: that the log and the store inside are undamaged; their packages check that.
 //

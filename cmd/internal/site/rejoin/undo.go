@@ -103,6 +103,16 @@ func FinishUndo(dir *datadir.Dir) error {
 	return r.finishUndo(dir)
 }
 
+// RequireNoUndo returns an error if FinishUndo has work to do. Until then a cluster's files may be in two places.
+func RequireNoUndo(dir *datadir.Dir) error {
+	r, err := readRecord(dir)
+	if err != nil || r == nil || !slices.Contains(SetAside(dir), r.Undone) {
+		return err
+	}
+	return fmt.Errorf("a recovery was interrupted while it put back the data of a former cluster. Complete it first: "+
+		"understudy recover --data DIR --former %s --force", safetext.ShellWord(r.Undone))
+}
+
 // finishUndo puts back the data that the record names, if that is still set aside.
 func (r *record) finishUndo(dir *datadir.Dir) error {
 	if r.Undone == "" {

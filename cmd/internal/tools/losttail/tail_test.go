@@ -44,7 +44,7 @@ func TestTheTailSaysWhichGroupsANodeCannotExamine(t *testing.T) {
 		examined       []uint64
 		warning, fault string
 	}{a.Data: {[]uint64{0, 2}, "", "groups [1]"}, b.Data: {nil, "of group 1 were not examined", "groups [2]"}} {
-		dir, err := datadir.OpenUsed(nil, data, datadir.Program{Version: "test", Level: entry.Level})
+		dir, err := datadir.OpenUsed(datadir.ReadOnly(nil), data, datadir.Program{Version: "test", Level: entry.Level})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -72,7 +72,7 @@ func TestEntriesNewerThanTheCutAreUnreplicatedWhateverTheirIndex(t *testing.T) {
 	nodetest.Ready(t, n)
 	status := n.Groups().Status(0)
 	nodetest.Stop(t, n)
-	dir, err := datadir.OpenUsed(nil, c.Data, datadir.Program{Version: "test", Level: entry.Level})
+	dir, err := datadir.OpenUsed(datadir.ReadOnly(nil), c.Data, datadir.Program{Version: "test", Level: entry.Level})
 	if err != nil {
 		t.Fatal(err)
 	}
