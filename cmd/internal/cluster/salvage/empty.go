@@ -48,6 +48,9 @@ func (r *run) copyWithoutUnreadable(old *store.Salvage, guard func(group, end ui
 	if has, err := r.Dir.Has(datadir.DamagedDir); has || err != nil { // it may have the best copy of another group
 		return cmp.Or(err, errors.New("the node has set data aside before"))
 	}
+	if err := r.Dir.RequireMovable(replicaDirs...); err != nil { // they could neither be linked nor replaced
+		return err
+	}
 	for _, id := range old.Unreadable {
 		last, _ := r.log.Group(id).LastIndex()
 		if err := guard(id, last); err != nil {

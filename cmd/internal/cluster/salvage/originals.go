@@ -47,8 +47,8 @@ func (r *run) keepOriginals() error {
 	for _, name := range []string{datadir.StoreDir, datadir.StreamsDir, datadir.IdentityFile} {
 		err = cmp.Or(err, r.Dir.Clone(name, kept))
 	}
-	if err != nil {
-		return err
+	if err != nil { // the files on another volume are copied, which needs room and fails at a bad block
+		return errors.Join(err, r.Dir.RequireMovable(replicaDirs...))
 	}
 	r.Kept = kept.Path()
 	return nil

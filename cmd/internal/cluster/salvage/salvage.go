@@ -231,6 +231,9 @@ func (r *run) inspect(ctx context.Context, old *store.Salvage) error {
 	if old.Damage == nil {
 		return nil
 	}
+	if err := r.Dir.RequireMovable(datadir.StoreDir); err != nil {
+		return err
+	}
 	if err := r.Dir.Discard(nextStore); err != nil {
 		return err
 	}

@@ -127,6 +127,9 @@ func GiveUp(dir *datadir.Dir, e Evidence, logger *slog.Logger, cause error) erro
 	if err := e.Allows(Replica, dir.Groups()...); err != nil {
 		return err
 	}
+	if err := dir.RequireMovable(movedDirs...); err != nil { // a running node would stop, and gain nothing
+		return err
+	}
 	logger.Error("this node sets its damaged data aside, and copies everything from the other nodes", "error", cause.Error())
 	// The others have only noticed no damage, so data that was set aside before may have the only intact copy of a message.
 	if err := dir.KeepDamaged(); err != nil {

@@ -37,6 +37,7 @@ func TestARunningNodeStartsOverOnlyBesideAnIntactReplica(t *testing.T) {
 		"damaged=other unusable=other": "(in Raft group 0, no other replica is complete and intact)",
 		"stream-gap=other":             "(node 2 must first repair or complete its own data)",
 		"disk-fails":                   "(injected error)",
+		"mounted":                      "(/data/store is a mount point, which cannot be moved...)",
 	})
 }
 

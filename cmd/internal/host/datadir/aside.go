@@ -192,7 +192,7 @@ func (d *Dir) discard(name string) error {
 		return nil
 	}
 	if err := durable.Rename(d.fs, d.Path(name), gone); err != nil {
-		return err
+		return d.explainMount(name, err)
 	}
 	return d.fs.RemoveAll(gone)
 }

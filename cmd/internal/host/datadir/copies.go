@@ -139,7 +139,7 @@ func (d *Dir) MoveInto(subdirectory, name string) error {
 		err = durable.Rename(d.fs, d.Path(name), d.Path(subdirectory, name))
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
+		return d.explainMount(name, err)
 	}
 	return cmp.Or(d.Discard(name), durable.SyncDir(d.fs, d.path)) // a power cut can leave both names
 }
