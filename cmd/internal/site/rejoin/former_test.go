@@ -117,6 +117,16 @@ func TestARejoinCanBeUndoneAfterAnyOfItsSteps(t *testing.T) {
 	}
 }
 
+// wantDryRunOnlyOfOneCluster checks that RequireNoUndo fails exactly if FinishUndo would have to write.
+func wantDryRunOnlyOfOneCluster(t *testing.T, fs vfs.FS, path string) {
+	dir, err := datadir.Open(datadir.ReadOnly(fs), path, program)
+	check(t, err)
+	if refusal, work := RequireNoUndo(dir), FinishUndo(dir); (refusal == nil) != (work == nil) {
+		t.Errorf("a dry run ends with %v, and the undo with %v", refusal, work)
+	}
+	check(t, dir.Close())
+}
+
 func TestAPowerCutAtAnyStepOfAnUndoLosesNeitherCluster(t *testing.T) {
 	path := t.TempDir()
 	for failAt, finished := 0, false; !finished; failAt++ {
@@ -127,6 +137,7 @@ func TestAPowerCutAtAnyStepOfAnUndoLosesNeitherCluster(t *testing.T) {
 		fs, after := powerCutAtWrite(mem, failAt)
 		undo(t, fs, path, r.Former)
 		finished = after() == mem
+		wantDryRunOnlyOfOneCluster(t, after(), path)
 		dir, _, err = prepare(t, after(), path, r, exportStream)
 		check(t, err)
 		if dir.Identity().ClusterID == r.Plan.Standby { // the power cut came before the undo was recorded
