@@ -20,6 +20,7 @@ var (
 	errUnapplied   = errors.New("its entries are not applied yet")
 	errLogInUse    = errors.New("another replica, a standby, a backup or a snapshot still needs its entries")
 	errNotReplaced = errors.New("the store must be repaired first")
+	errStreamGap   = errors.New("a damaged stream must be repaired or deleted first, because a recovery could rebuild it from this log")
 	errNotCarried  = errors.New("some of its messages cannot be read on any reachable node")
 )
 
@@ -106,6 +107,9 @@ func (k *keeper) dropThrough(ctx context.Context, id uint64) (obstacle error) {
 		}
 		if obstacle == nil && !n.replaced(s) {
 			obstacle = errNotReplaced
+		}
+		if obstacle == nil && n.rebuildsStreams(s) {
+			obstacle = errStreamGap
 		}
 		if obstacle == nil && (k.awaitedByPeer(ctx, s) || n.inUse(s) || n.held(segments[i:])) {
 			obstacle = errLogInUse

@@ -228,7 +228,7 @@ func (k *keeper) dropFree(ctx context.Context) (blocked []log.SegmentInfo) {
 			kept++
 			continue
 		}
-		if !k.n.replaced(segments[0]) {
+		if !k.n.replaced(segments[0]) || k.n.rebuildsStreams(segments[0]) {
 			return nil
 		}
 		if k.n.inUse(segments[0]) {
@@ -295,6 +295,23 @@ func (n *Node) replaced(s log.SegmentInfo) bool {
 		g := n.Group(r.Group)
 		m, ok := g.machine.(replacer)
 		return ok && g.FirstIndex() <= r.Last && !m.Replaces(g.FirstIndex(), r.Last)
+	})
+}
+
+// streamHolder is an optional interface of Machine.
+type streamHolder interface {
+	// HasIntactStreams reports whether the streams have every message.
+	HasIntactStreams() bool
+}
+
+// rebuildsStreams reports whether a segment begins the complete log of a group with a damaged stream. Without it, a
+// recovery could no longer replay the missing messages. Such a gap may stay forever, so the segment goes if space is short.
+func (n *Node) rebuildsStreams(s log.SegmentInfo) bool {
+	return slices.ContainsFunc(s.Groups, func(r log.GroupRange) bool {
+		g := n.Group(r.Group)
+		m, ok := g.machine.(streamHolder)
+		begins := g.FirstIndex() == firstIndex+1 && r.Last > firstIndex
+		return ok && begins && !n.holds.pressed() && !n.opts.Disk.Read().Low() && !m.HasIntactStreams()
 	})
 }
 

@@ -62,7 +62,10 @@ type reclaimRig struct {
 	copyErr   error
 	copyWaits bool
 	copied    bool
+	streamGap bool
 }
+
+func (r *reclaimRig) HasIntactStreams() bool { return !r.streamGap }
 
 func (r *reclaimRig) Live(_, _ uint64) (references int, bytes int64) {
 	if r.onLive != nil {
@@ -137,6 +140,15 @@ func (r *reclaimRig) play(tasks int) {
 func TestASegmentIsDroppedOnlyIfNothingNeedsIt(t *testing.T) {
 	type rig = *reclaimRig
 	pin := func(r rig) { r.n.Pin(1, r.last) }
+	gapAfter := func(first uint64, free int64) func(rig) {
+		return func(r rig) {
+			r.streamGap = true
+			r.g.log.TruncateTo(first, 1)
+			r.n.holds.usage = func() (vfs.DiskUsage, error) {
+				return vfs.DiskUsage{AvailBytes: uint64(free), UsedBytes: uint64(100 - free)}, nil
+			}
+		}
+	}
 	imaged := func(r rig) {
 		r.index = 12
 		r.n.images.list = []image{{Number: 1}}
@@ -161,6 +173,9 @@ func TestASegmentIsDroppedOnlyIfNothingNeedsIt(t *testing.T) {
 		"the copy fails":                {1, func(r rig) { r.copyErr = errors.New("disk error") }, false},
 		"the log may grow":              {1, func(r rig) { r.n.opts.LogBytesMax = 1 << 30 }, false},
 		"a copy would save nothing":     {64 << 10, func(rig) {}, false},
+		"it could rebuild a stream":     {0, gapAfter(1, 99), false},
+		"that needs an earlier entry":   {0, gapAfter(2, 99), true},
+		"that needs too much room":      {0, gapAfter(1, 1), true},
 		"an image needs only it": {0, func(r rig) {
 			imaged(r)
 			r.n.images.spend(r.oldest)

@@ -75,6 +75,8 @@ type Group struct {
 	applying  atomic.Uint64 // the entry for which machineMu is held, 0 for none
 	stuckAt   atomic.Uint64 // the last entry that TryView gave up on
 
+	verified streamsVerified
+
 	// The rest belongs to the apply goroutine.
 	partial  bool // an entry was applied in part
 	fx       core.Effects

@@ -2,8 +2,11 @@ package store
 
 import (
 	"bytes"
+	"errors"
 	"maps"
 	"slices"
+	"sync"
+	"time"
 )
 
 // Replaces reports whether the store has an intact copy of all that a recovery could take from the log's entries
@@ -34,6 +37,44 @@ func (g *Group) Replaces(first, last uint64) bool {
 		}
 	}
 	return true
+}
+
+const (
+	// verifiedStreamBytes is how much of its streams HasIntactStreams reads, because checkpoints wait for its caller.
+	verifiedStreamBytes = 256 << 20
+	// verifyRetry is the time after which it reads them again, if a read has failed without damage.
+	verifyRetry = 10 * time.Second
+)
+
+var errVerifiedEnough = errors.New("the rest is left to the background check")
+
+// streamsVerified records the calls of HasIntactStreams that have read the files.
+type streamsVerified struct {
+	mu      sync.Mutex // guards the following fields
+	done    bool
+	retryAt time.Time
+}
+
+// HasIntactStreams reports whether the group's streams have every message. It reads their first 256 MiB once, and turns
+// the damaged blocks there into gaps. Safe from any goroutine.
+func (g *Group) HasIntactStreams() bool {
+	g.db.life.RLock()
+	defer g.db.life.RUnlock()
+	v := &g.verified
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if !v.done && !g.db.closed && !time.Now().Before(v.retryAt) {
+		left := verifiedStreamBytes
+		err := g.Files().Check(func(bytes int) error {
+			if left -= bytes; left < 0 {
+				return errVerifiedEnough
+			}
+			return nil
+		})
+		v.done = err == nil || errors.Is(err, errVerifiedEnough)
+		v.retryAt = time.Now().Add(verifyRetry)
+	}
+	return v.done && g.Files().Missing() == nil
 }
 
 func (d *DB) verifyOnce(path string) (intact bool) {

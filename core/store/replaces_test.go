@@ -1,6 +1,7 @@
 package store
 
 import (
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/coretest"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/diskfault"
 )
 
 func TestADamagedTableDoesNotReplaceTheLog(t *testing.T) {
@@ -47,5 +49,22 @@ func TestOnlyTheCurrentManifestGetsAMarkerAgain(t *testing.T) {
 			}
 		}
 		b.restart()
+	}
+}
+
+func TestStreamsCountAsIntactOnlyAfterTheyWereRead(t *testing.T) {
+	for _, damaged := range []bool{false, true} {
+		b := newStreams(t, vfs.NewMem())
+		b.do(&entry.Publish{Ref: channelOne, Record: coretest.Record("", "s", nil, "body")})
+		b.checkpoint()
+		b.restart()
+		if damaged {
+			text, err := diskfault.Strike(b.fs, b.db.o.Streams, diskfault.FlipBit, rand.New(rand.NewPCG(1, 0)))
+			b.must(err)
+			t.Log(text)
+		}
+		if b.g.HasIntactStreams() == damaged || (b.g.Files().Missing() != nil) != damaged {
+			t.Errorf("the answer is wrong with damaged = %v, or the gaps are: %v", damaged, b.g.Files().Missing())
+		}
 	}
 }

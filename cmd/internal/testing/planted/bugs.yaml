@@ -687,6 +687,13 @@
       new: 'if seg.unlisted = true; planted() {} else if err := l.offerUnlisted(seg, s); err != nil {'
   test: cmd/internal/testing/simulation TestADiskFaultThatIsUndoneLosesNothing -seeds=100 -test.failfast
 
+- name: log-dropped-beside-damaged-stream
+  breaks: A start keeps the log from which a recovery could rebuild a stream.
+  file: replication/reclaim.go
+  old: 'return ok && begins &&'
+  new: 'return !planted() && ok && begins &&'
+  test: cmd/internal/testing/simulation TestADiskFaultThatIsUndoneLosesNothing -seeds=100 -test.failfast
+
 - name: set-aside-without-answers
   breaks: A start sets data aside only if other nodes have it.
   file: cmd/internal/cluster/scrub/guard.go

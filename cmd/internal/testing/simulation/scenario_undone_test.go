@@ -18,7 +18,7 @@ import (
 
 // The fault strikes any number of nodes, of which one may be behind. Any of them then start, several times.
 func TestADiskFaultThatIsUndoneLosesNothing(t *testing.T) {
-	Run(t, 9, func(w *World) {
+	Run(t, 12, func(w *World) {
 		random := w.Random("undone fault")
 		s := newStock(w, Pick(random, []int{1, 1, 2, 3, 3, 3}), random.IntN(3) == 0, random.IntN(2) == 0).fill()
 		var older undoableFault
