@@ -83,6 +83,7 @@ type Driver struct {
 	echoes     map[string]stamp         // the last acknowledged answer, by the primary node's address
 	members    map[uint64]failover.Time // when each follower that has a witness last called this node
 	lent       map[uint64]failover.Time // the leases that borrow has found, by node; the newest are asked first
+	waiting    map[uint64]waitingCommit // by group; see commits
 	race       race
 	policies   policies
 	history    history

@@ -3,6 +3,7 @@ package driver
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
@@ -61,9 +62,39 @@ func (d *Driver) haveQuorums(ctx context.Context, s *failover.Site, ids []uint64
 		if err == nil && s.Standby && id == groups.System {
 			err = g.Await(ctx, func() bool { return g.Status().Applied >= index })
 		}
-		if err == nil {
+		if err == nil && (s.Standby || d.commits(id, index)) {
 			proven.Add(1)
 		}
 	})
 	return proven.Load() == int64(len(ids))
+}
+
+// stuckAfter is the time without a commit after which a group with waiting entries counts as having no quorum. It
+// exceeds a slow disk's syncs, and any commit starts it again, so overload causes no failover.
+const stuckAfter = 5 * time.Second
+
+// waitingCommit is a commit index, and the time since which later entries have been waiting.
+type waitingCommit struct {
+	index uint64
+	since time.Time
+}
+
+// commits reports whether a primary's group with a commit index makes progress. Heartbeats need no disk, so a site
+// whose disks hang would otherwise keep its role, and serve nobody.
+func (d *Driver) commits(group, index uint64) bool {
+	// A full disk would be full at the standby too.
+	waits := d.o.Groups.Status(group).LastIndex > index && d.o.Groups.ReadOnly() == nil
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !waits {
+		delete(d.waiting, group)
+		return true
+	}
+	if d.waiting == nil {
+		d.waiting = map[uint64]waitingCommit{}
+	}
+	if known, ok := d.waiting[group]; !ok || known.index != index {
+		d.waiting[group] = waitingCommit{index, time.Now()}
+	}
+	return time.Since(d.waiting[group].since) < stuckAfter
 }

@@ -1,0 +1,99 @@
+package simulation
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestHealthyNodesServeBesideOneThatGetsOnlySmallPackets(t *testing.T) {
+	type fault struct{ atLeader, outward, inward bool }
+	faults := map[string]fault{
+		"leader": {true, true, true}, "from the leader": {true, true, false}, "to the leader": {true, false, true},
+		"follower": {false, true, true},
+	}
+	runCases(t, faults, func(w *World, f fault) {
+		s := startSiteOfGroups(w, 3, 1)
+		time.Sleep(5 * time.Second)
+		struck := s.awaitLeaderOf(1)
+		if !f.atLeader {
+			struck = struck.neighbour()
+		}
+		healthy := struck.neighbour()
+		client := healthy.openClient("")
+		client.declare("classic", "work")
+		var directions [][2][]string
+		if f.outward {
+			directions = append(directions, [2][]string{{struck.Name}, peersOf(struck)})
+		}
+		if f.inward {
+			directions = append(directions, [2][]string{peersOf(struck), {struck.Name}})
+		}
+		repair := dropLargePackets(w, directions...)
+		var longest time.Duration
+		for range 40 {
+			began := time.Now()
+			client.store("work", strings.Repeat("x", 4000))
+			longest = max(longest, time.Since(began))
+			time.Sleep(500 * time.Millisecond)
+		}
+		w.wantWithin("a confirm at a healthy node", longest, 7*time.Second)
+		namer := healthy
+		if !f.inward {
+			namer = struck
+		}
+		w.Must("ask the health checks", errors.Join(
+			struck.shows("/health/ready", false), healthy.shows("/health/ready", true), namer.shows("/api/problems", true, "MTU"),
+		))
+		repair()
+		w.AwaitReady()
+		struck.storeWork(1)
+	})
+}
+
+func TestTheStandbyTakesOverFromASiteThatAnswersAndCommitsNothing(t *testing.T) {
+	hang := func(nodes []*Node) func() {
+		(&Site{Nodes: nodes}).delayLogSyncs(40 * time.Second)
+		return func() { (&Site{Nodes: nodes}).delayLogSyncs(0) }
+	}
+	faults := map[string]func(*Site) (end func()){
+		"all disks hang": func(s *Site) func() { return hang(s.Nodes) },
+		"the followers' disks hang": func(s *Site) func() {
+			leader := s.awaitLeaderOf(1)
+			return hang([]*Node{leader.neighbour(), leader.neighbour().neighbour()})
+		},
+		"only small packets pass": func(s *Site) func() { return dropLargePackets(s.world, [2][]string{Names(s.Nodes), Names(s.Nodes)}) },
+	}
+	runCases(t, faults, func(w *World, strike func(*Site) func()) {
+		p := addLinkedSites(w, 3, 1, 1).withMemoryStore().start().protect()
+		client := p.primary.contact().openClient("")
+		client.declare("classic", "work")
+		client.store("work", "a job")
+		end := strike(p.primary)
+		began := time.Now()
+		client.send("work", strings.Repeat("x", 4000))
+		w.Await("the standby serves", p.standby.contact().admitsClient)
+		w.wantWithin("the failover", time.Since(began), 20*time.Second)
+		for _, n := range p.primary.Nodes {
+			w.Must("ask the former primary", n.shows("/health/active", false))
+		}
+		wantBodies(p.standby.contact().openClient(""), "work", []string{"a job"})
+		end()
+		time.Sleep(40 * time.Second) // the hanging syncs end
+	})
+}
+
+func TestSlowDisksAtThePrimaryCauseNoFailover(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		p := addLinkedSites(w, 3, 1, 1).withMemoryStore().start().protect()
+		client := p.primary.contact().openClient("")
+		client.declare("classic", "work")
+		p.primary.delayLogSyncs(2 * time.Second)
+		for range 15 {
+			client.store("work", "a job")
+		}
+		p.primary.delayLogSyncs(0)
+		p.staysStandby(10 * time.Second)
+	})
+}
