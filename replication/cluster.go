@@ -392,6 +392,10 @@ func (g *Group) handTo(loads map[uint64]int) {
 	if g.lead == nil || len(g.snapshots.retained) > 0 {
 		return
 	}
+	// Votes wait for the disks. If all are this slow, the group would have no leader until they recover.
+	if g.env.mono() < time.Duration(g.env.diskWatchdog.slowUntil.Load()) {
+		return
+	}
 	best := progress{}
 	for _, p := range g.transferTargets() {
 		if avoided := g.env.opts.Avoided; avoided != nil && avoided(p.node) {

@@ -17,7 +17,11 @@ type diskWatchdog struct {
 	awaited         uint64        // the append that is being timed
 	ticks           atomic.Uint64 // ticks for which the timed append has been waiting
 	fullTicks       atomic.Uint64 // how long the disk has been full
+	slowUntil       atomic.Int64  // a time of the node's monotonic clock; see slowFor
 }
+
+// slowFor is how long a disk counts as too slow for an election after a write of half an election timeout.
+const slowFor = time.Minute
 
 // beat counts a tick and returns the ticks waited. A full disk does not count as stalled.
 func (p *diskWatchdog) beat(full bool) (ticks uint64) {
@@ -47,6 +51,9 @@ func (n *Node) beat() {
 	before := n.diskWatchdog.ticks.Load()
 	now := n.diskWatchdog.beat(n.full.Load() != nil)
 	lasted := time.Duration(max(now, before)) * n.opts.TickInterval
+	if now > t/2 {
+		n.diskWatchdog.slowUntil.Store(int64(n.mono() + slowFor))
+	}
 	switch {
 	case now == 2*t:
 		n.logger.Error("the disk does not respond: if the other nodes have a quorum, this node gives up leadership and disconnects its clients", "directory", n.opts.Dir)
