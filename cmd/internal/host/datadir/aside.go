@@ -40,12 +40,16 @@ func (d *Dir) Clone(name string, to *Dir) error {
 	return err
 }
 
-// SetAside moves the node's identity file and the named files into a subdirectory, which appears
-// only when it is complete. The data directory then belongs to no node. After a crash it still has
+// SetAside moves the node's identity file, its damaged data and the named files into a subdirectory, which
+// appears only when it is complete. The data directory then belongs to no node. After a crash it still has
 // its identity file, and SetAside can be called again. names must begin with LogDir.
 func (d *Dir) SetAside(subdirectory string, names []string) error {
-	names = append(slices.Clone(names), IdentityFile)
-	err := d.ensureCopy(subdirectory, names)
+	// Left in place, damaged data would later be recovered as a newer copy of the next cluster's groups.
+	damaged, err := d.DamagedDirs()
+	names = slices.Concat(names, damaged, []string{IdentityFile})
+	if err == nil {
+		err = d.ensureCopy(subdirectory, names)
+	}
 	for _, name := range names {
 		if err == nil {
 			err = d.Discard(name)
@@ -96,12 +100,16 @@ func (d *Dir) PutBack(subdirectory string, names []string) error {
 	if err != nil {
 		return err
 	}
+	damaged, err := d.At(d.Path(subdirectory)).DamagedDirs()
+	if err != nil {
+		return err
+	}
 	if d.fresh {
 		err = d.adopt(id, names)
 	} else if d.identity.ClusterID != id.ClusterID {
 		err = fmt.Errorf("the directory has the data of cluster %s", d.identity.ClusterID)
 	}
-	for _, name := range names {
+	for _, name := range slices.Concat(names, damaged) {
 		if err == nil {
 			err = d.takeBack(subdirectory, name)
 		}

@@ -18,7 +18,7 @@ func TestSetAsideLosesNoFileWhicheverOperationFails(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	files := []string{LogDir + "/a", LogDir + "/b", StoreDir + "/c"}
+	files := []string{LogDir + "/a", LogDir + "/b", StoreDir + "/c", DamagedDir + "/d", earlierDamaged + "1/e"}
 	for _, older := range [][]string{nil, {"aside/older"}} {
 		for failAt, left := 1, 0; left <= 0; failAt++ {
 			left = 0
@@ -44,5 +44,14 @@ func TestSetAsideLosesNoFileWhicheverOperationFails(t *testing.T) {
 			}
 			left = unused
 		}
+	}
+}
+
+func TestDamagedDataReturnsWithItsCluster(t *testing.T) {
+	d := openDir(t, claimed(t, "c1"))
+	check(t, errors.Join(d.FS().MkdirAll(d.Path(DamagedDir), 0o700), d.SetAside("aside", []string{LogDir})))
+	check(t, d.PutBack("aside", []string{LogDir}))
+	if dirs, err := d.DamagedDirs(); len(dirs) != 1 || err != nil {
+		t.Errorf("the directory has %v (error: %v)", dirs, err)
 	}
 }
