@@ -47,6 +47,7 @@ type Node struct {
 	noSpace      atomic.Bool            // the reason is a full disk
 	makingRoom   atomic.Bool            // an evacuation is freeing a full disk
 	diskWatchdog diskWatchdog
+	lateness     atomic.Int64 // Delays.Scheduling
 	clocks       *clocks
 	faults       faults
 	marks        syncMarks
@@ -242,7 +243,8 @@ func (n *Node) guard(g *Group, run func(<-chan struct{})) {
 }
 
 func (n *Node) tick() {
-	for task.Tick(n.ctx, n.opts.TickInterval) {
+	for last := n.mono(); task.Tick(n.ctx, n.opts.TickInterval); {
+		last = n.noteTick(last)
 		n.beat()
 		n.tickBeacons()
 		n.tickReached()

@@ -171,6 +171,8 @@ type Options struct {
 	// Unavailable reports whether the node would refuse every client, for example as part of a standby. It is
 	// called for every connection, and may be nil.
 	Unavailable func() bool
+	// Slow reports whether sidecars should prefer other nodes. It is called for each new connection, and may be nil.
+	Slow func() bool
 	// Deployment returns the id that the sites of this deployment share, or "". It is called for every connection, and
 	// may be nil.
 	Deployment func() string

@@ -75,6 +75,7 @@ func (x *nodes) greeted(l *link, w wish) bool {
 	n := l.node
 	n.greetedAt = time.Now()
 	n.delay = time.Since(l.dialed)
+	n.slow = l.slow
 	if l.deployment != "" || !l.unavailable { // otherwise the node may not know its deployment yet
 		n.greeted = true
 		n.deployment = l.deployment

@@ -78,6 +78,9 @@ func (c *conn) handshake(ctx context.Context, n *node) (*opening, error) {
 	if err == nil && !c.s.nodes.greeted(l, c.wish()) {
 		err = errOutdated // a stranger gets no password, and its refusal would mean nothing
 	}
+	if err == nil && l.slow && c.s.nodes.hasFaster(c.wish()) {
+		err = errOutdated
+	}
 	if err == nil && l.unavailable && !c.s.nodes.mayAsk(n) {
 		err = errUnavailable
 	}

@@ -51,6 +51,7 @@ type link struct {
 	version     int32 // of the exact resume
 	capable     bool  // the node has the exact resume
 	unavailable bool
+	slow        bool // the node asks for other nodes to be preferred
 
 	// conn.mu guards these.
 	sent       uint64 // the offset of the input up to which writes have begun
@@ -147,6 +148,7 @@ func (l *link) greet() error {
 	l.deployment, _ = deployment.(string)
 	site, _ := properties.Get(exact.PropertySite)
 	l.site, _ = site.(string)
+	_, l.slow = properties.Get(exact.PropertySlow)
 	_, l.unavailable = properties.Get(exact.PropertyUnavailable)
 	if _, ours := properties.Get("understudy"); !ours && !l.node.configured {
 		return errors.New("another product has this address now")

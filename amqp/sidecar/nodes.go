@@ -49,6 +49,7 @@ type node struct {
 
 	greeted    bool // deployment is valid
 	greetedAt  time.Time
+	slow       bool // as of the last greeting
 	deployment string
 	site       string // "" unless it was unavailable at its last greeting, as a standby is
 
@@ -129,12 +130,13 @@ func (x *nodes) suits(w wish, n *node) bool {
 	return n.up && (!n.greeted || x.fits(w, n, n.deployment))
 }
 
-// best returns a random node without a known problem, preferably a configured one.
+// best returns a random node without a known problem, preferably one that is not slow, and then a configured one.
 func (x *nodes) best(w wish) (best *node) {
-	for _, configured := range []bool{true, false} {
+	type class struct{ slow, configured bool }
+	for _, wanted := range []class{{false, true}, {false, false}, {true, true}, {true, false}} {
 		count := 0
 		for _, n := range x.all {
-			if _, refuses := n.refusing[w.vhost]; refuses || n.configured != configured || !x.suits(w, n) {
+			if _, refuses := n.refusing[w.vhost]; refuses || (class{n.slow, n.configured}) != wanted || !x.suits(w, n) {
 				continue
 			}
 			count++
@@ -147,6 +149,14 @@ func (x *nodes) best(w wish) (best *node) {
 		}
 	}
 	return best
+}
+
+// hasFaster reports whether a connection should leave a node that has just greeted it as a slow one.
+func (x *nodes) hasFaster(w wish) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	best := x.best(w)
+	return best != nil && !best.slow
 }
 
 // noteOutage records whether the sidecar has looked for a node in vain. x.mu is held.

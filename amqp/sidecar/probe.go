@@ -44,6 +44,11 @@ func (x *nodes) keepUp() {
 			}
 			x.settled = true
 			x.reviewReach()
+			for _, n := range x.all {
+				if n.slow { // no connection would find out that it has recovered
+					x.startProbe(n)
+				}
+			}
 			serving := x.best(wish{})
 			x.noteOutage(serving == nil)
 			x.probeAll(wish{})

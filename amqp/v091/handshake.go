@@ -60,6 +60,9 @@ func (r *receiver) serverProperties() message.Table {
 		properties = append(properties, message.Field{Key: exact.PropertyUnavailable, Value: true})
 		properties = append(properties, message.Field{Key: exact.PropertySite, Value: reach.Site(r.opts.ClusterName())})
 	}
+	if r.opts.Slow != nil && r.opts.Slow() {
+		properties = append(properties, message.Field{Key: exact.PropertySlow, Value: true})
+	}
 	if r.opts.Deployment != nil {
 		if id := r.opts.Deployment(); id != "" {
 			properties = append(properties, message.Field{Key: exact.PropertyDeployment, Value: id})

@@ -67,7 +67,7 @@ func (t *Transport) incoming(accepted net.Conn, place *fair.Place) {
 			err = t.forward(conn, fr)
 		default:
 			t.dialBack(h)
-			err = t.takeFrames(&ponger{conn: conn, bulk: h.role == roleBulk}, h.From, fr)
+			err = t.takeFrames(&ponger{conn: conn, bulk: h.role == roleBulk, traffic: &t.traffic}, h.From, fr)
 		}
 	}
 	if hungUp(err) && fr != nil {

@@ -68,6 +68,7 @@ type pipe struct {
 
 	errorLog *errorLog   // shared by the peer's two pipes
 	redial   task.Signal // ends the pause between two dials
+	trips    roundTrips
 
 	mu     sync.Mutex // guards the fields from conn to bytes
 	conn   net.Conn   // nil unless the connection is open; each change discards the queue
@@ -105,6 +106,7 @@ func (p *pipe) take(spare []Frame) []Frame {
 	defer p.mu.Unlock()
 	frames := p.queue
 	p.queue = spare[:0]
+	p.t.traffic.Add(uint64(p.bytes))
 	p.bytes = 0
 	return frames
 }
@@ -232,6 +234,7 @@ func (p *pipe) serve(ctx context.Context, conn net.Conn, fr *frameReader, via ui
 	stop()
 	_ = conn.Close()
 	readErr := <-failed
+	p.trips.reset()
 	if errors.Is(readErr, errStuck) {
 		p.noteStuck()
 		return readErr
@@ -246,6 +249,7 @@ func (p *pipe) send(conn net.Conn, failed chan error) error {
 	defer ping.Stop()
 	var frames []Frame
 	var out writer
+	pinged := time.Now()
 	for pings := 0; ; {
 		select {
 		case err := <-failed:
@@ -254,6 +258,7 @@ func (p *pipe) send(conn net.Conn, failed chan error) error {
 		case <-ping.C:
 			ping.Reset(task.UntilTick(p.t.ctx, pingEvery))
 			pings++
+			pinged = time.Now()
 			frames = append(p.take(frames), p.ping(pings))
 		case <-p.wake:
 			frames = p.take(frames)
@@ -261,7 +266,12 @@ func (p *pipe) send(conn net.Conn, failed chan error) error {
 		if len(frames) == 0 {
 			continue
 		}
-		if err := conn.SetWriteDeadline(time.Now().Add(writeMax)); err != nil {
+		now := time.Now()
+		if p.role == roleBulk && needsPing(frames, now.Sub(pinged)) {
+			pinged = now
+			frames = append(frames, Frame{Kind: kindPing, Group: p.t.stamp()})
+		}
+		if err := conn.SetWriteDeadline(now.Add(writeMax)); err != nil {
 			return err
 		}
 		if err := out.write(conn, frames); err != nil {

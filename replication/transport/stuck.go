@@ -48,7 +48,7 @@ func (p *pipe) ping(number int) Frame {
 	if p.role == roleBulk && number%largePingEvery == 0 {
 		return largePing
 	}
-	return Frame{Kind: kindPing}
+	return Frame{Kind: kindPing, Group: p.t.stamp()}
 }
 
 // stuckness is what a node knows about the passage of data to a peer.
@@ -84,6 +84,7 @@ func (p *pipe) readPongs(conn net.Conn, fr *frameReader) error {
 			p.peer.urgentPong.Store(new(last))
 		case err == nil:
 			last = time.Now()
+			p.notePong(flags)
 			if watched {
 				wait = stuckAfter
 			}
@@ -179,9 +180,10 @@ func passLargePing(conn net.Conn, fr *frameReader) error {
 
 // ponger reads an incoming connection, and tells its sender that bytes arrive.
 type ponger struct {
-	conn   net.Conn
-	bulk   bool // an urgent connection only answers pings
-	ponged time.Time
+	conn    net.Conn
+	bulk    bool // an urgent connection only answers pings
+	ponged  time.Time
+	traffic *atomic.Uint64
 }
 
 // Read sends the pong for the bytes of the previous call, unless those were a ping, which has had its own.
@@ -195,7 +197,9 @@ func (p *ponger) Read(b []byte) (int, error) {
 	if err := p.conn.SetReadDeadline(now.Add(silenceMax)); err != nil {
 		return 0, err
 	}
-	return p.conn.Read(b)
+	n, err := p.conn.Read(b)
+	p.traffic.Add(uint64(n))
+	return n, err
 }
 
 func (p *ponger) pong(flags uint64) error {
@@ -213,5 +217,5 @@ func (t *Transport) answerPing(p *ponger, ping Frame) error {
 	if len(ping.Payload) > 0 {
 		return p.pong(pongAnswersLarge)
 	}
-	return p.pong(0)
+	return p.pong(ping.Group >> pingFlagBits << pingFlagBits)
 }

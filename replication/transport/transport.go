@@ -12,6 +12,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/fair"
@@ -91,6 +92,8 @@ type Transport struct {
 	wait      sync.WaitGroup
 	accepted  fair.Room
 	callers   callers
+	began     time.Time
+	traffic   atomic.Uint64
 	transfers sync.Map // the *chunkReader of each incoming snapshot, by transferID
 
 	mu        sync.Mutex
@@ -103,7 +106,7 @@ type Transport struct {
 func Start(o Options) (*Transport, error) {
 	o.Advertise = cmp.Or(o.Advertise, o.Listen)
 	o.ConnectionsMax = cmp.Or(o.ConnectionsMax, 1024)
-	t := &Transport{opts: o, peers: map[uint64]*peer{}, errorLogs: map[uint64]*errorLog{}}
+	t := &Transport{opts: o, began: time.Now(), peers: map[uint64]*peer{}, errorLogs: map[uint64]*errorLog{}}
 	t.callers.Network = platform.Host{Network: o.Network}
 	t.host.Network = &t.callers
 	t.ctx, t.cancel = context.WithCancel(task.WithOrigin(context.Background(), o.TickOrigin))

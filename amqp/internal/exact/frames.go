@@ -12,6 +12,8 @@ const (
 	PropertyVersion = "x-exact-resume"
 	// PropertyUnavailable is present if the node knows that it would refuse every client.
 	PropertyUnavailable = "x-unavailable"
+	// PropertySlow is present if other nodes of the cluster are much faster.
+	PropertySlow = "x-slow"
 	// PropertyDeployment is a text that all sites of one deployment share. A node that does not know it has none.
 	PropertyDeployment = "x-deployment"
 	// PropertySite identifies the cluster of an unavailable node, for ReceiptV2.Reached.

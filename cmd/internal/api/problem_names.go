@@ -6,6 +6,8 @@ const (
 	ProblemGroupStalled   = "group-stalled"
 	ProblemTaskFailing    = "task-failing"
 	ProblemDiskSlow       = "disk-slow"
+	ProblemCPUStarved     = "cpu-starved"
+	ProblemNetworkSlow    = "network-slow"
 	ProblemDiskDamaged    = "disk-damaged"
 	ProblemFileUnreadable = "file-unreadable"
 	ProblemDiskRepaired   = "disk-repaired"

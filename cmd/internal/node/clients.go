@@ -71,6 +71,7 @@ func (n *Node) openClients() error {
 			Referrals:       func() []string { return n.site.Referrals() },
 			SiteHosts:       n.sitemap.Hosts,
 			Replicated:      n.sitemap.Replicated,
+			Slow:            func() bool { return n.avoided(n.cfg.NodeID) },
 			Unavailable:     func() bool { return n.Stopping() || n.mover.Drained() != nil || n.site.RefusesAll() },
 			Deployment:      n.sitemap.Deployment,
 			Ticket: func(text string, peer net.Addr) (*auth.Identity, error) {

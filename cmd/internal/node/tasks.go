@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/encryption"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/alarms"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/capacity"
-	"github.com/understudy-mq/understudy/cmd/internal/monitor/diskspeed"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/nodespeed"
 	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
 	"github.com/understudy-mq/understudy/cmd/internal/site/lastbackup"
 	"github.com/understudy-mq/understudy/cmd/internal/site/sitemap"
@@ -32,7 +32,7 @@ type tasks struct {
 	backedUp   *lastbackup.Time
 	backups    *autobackup.Service
 	capacity   *capacity.Monitor
-	disk       *diskspeed.Monitor
+	disk       *nodespeed.Monitor
 	encryption *encryption.Service
 	fragments  *fragments.Service
 	letters    *upkeep.LetterReader

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/monitor/diskspeed"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/nodespeed"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -88,7 +88,7 @@ func (h *Health) Service() api.Status {
 }
 
 // PeerDisks returns the state of the other members' disks, from their last reports.
-func (h *Health) PeerDisks() []diskspeed.Peer {
+func (h *Health) PeerDisks() []nodespeed.Peer {
 	facts := h.memberFacts()
 	return facts.PeerDisks()
 }

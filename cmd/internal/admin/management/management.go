@@ -18,8 +18,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/relocate"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
-	"github.com/understudy-mq/understudy/cmd/internal/monitor/diskspeed"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/events"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/nodespeed"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/rates"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/timeline"
@@ -95,7 +95,7 @@ type Options struct {
 	Fragments  *fragments.Service
 	Bridges    *bridge.Supervisor
 	Identities *identity.Service
-	Disk       *diskspeed.Monitor
+	Disk       *nodespeed.Monitor
 	Capacity   func() *api.Capacity
 
 	Node    Node

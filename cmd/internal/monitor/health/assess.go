@@ -31,7 +31,7 @@ var rules = []func(*Facts) []api.Problem{
 	excludedNodes, unreachableNodes, partitions, leaderlessGroups, unreadyNodes, incomingSnapshots,
 	groupsWithoutQuorum, missingReplicas, unpromotedNodes, unmetRules, stuckMoves, blockedDrains, lostWrites,
 	stuckVhostMoves, vhostsWithoutData, incompleteReplicas,
-	stoppedGroups, stalledGroups, shortages, fillingResources, slowDisk,
+	stoppedGroups, stalledGroups, shortages, fillingResources, slowDisk, slowParts,
 	damagedFiles, unreadableFiles, damagedStreams, recentPanics, failingTasks,
 	skewedClocks, driftedTime, misaddressedNode, plainPort, defaultUser, expiringCertificates, mixedVersions,
 	failingBridges, strandedMessages, overruns, reachedLimits, staleBackups, failingAutoBackup, unverifiedBackups, silentBackends,

@@ -12,6 +12,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/nodespeed"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/damage"
@@ -216,6 +217,8 @@ var states = append(placementStates, []state{
 			Memory: &api.ResourceUse{UsedBytes: 95, LimitBytes: 100, Parts: []api.ResourcePart{{Name: api.OtherUse, Bytes: 95}}},
 		}
 	})}},
+	{"cpu-starved", "for 450ms at a time", changes{func(f *Facts) { f.DiskSpeed.Scheduling = nodespeed.Part{Millis: 450, Slow: true} }}},
+	{"network-slow", "now by 300ms", changes{func(f *Facts) { f.DiskSpeed.Network = nodespeed.Part{Millis: 300, Slow: true} }}},
 	{"disk-slow", "now take 800ms", changes{func(f *Facts) {
 		f.DiskSpeed.Slow = true
 		f.DiskSpeed.SyncMillis = 800

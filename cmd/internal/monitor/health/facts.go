@@ -6,7 +6,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
-	"github.com/understudy-mq/understudy/cmd/internal/monitor/diskspeed"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/nodespeed"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/damage"
 	"github.com/understudy-mq/understudy/internal/limits"
@@ -90,7 +90,7 @@ type Cluster struct {
 	Groups     []Group
 	// Encrypted is true if this node encrypts new files.
 	Encrypted bool
-	DiskSpeed diskspeed.Report
+	DiskSpeed nodespeed.Report
 	// IncompleteReplicas are the node's replicas that do not count as copies.
 	IncompleteReplicas []api.IncompleteReplica
 	// Unusable is IncompleteReplicas with those whose files may be damaged.
@@ -284,7 +284,7 @@ type Report struct {
 	// Settings are the sender's comparable settings, without defaults; nil from an older release.
 	Settings map[string]string `json:"settings,omitzero"`
 	// DiskSpeed is the state of the sender's disk; zero from an older release.
-	DiskSpeed diskspeed.Report `json:"disk_speed,omitzero"`
+	DiskSpeed nodespeed.Report `json:"disk_speed,omitzero"`
 	// Capacity is the sender's Facts.Capacity; nil from an older release.
 	Capacity *api.Capacity `json:"capacity,omitempty"`
 	// History and Sites are the sender's Facts.History and Link.Sites; nil from an older release.

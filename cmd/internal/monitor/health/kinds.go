@@ -65,6 +65,8 @@ var kinds = map[string]kind{
 	api.ProblemGroupStalled:   {common: true, relayed: true, explainsOnNode: []string{api.ProblemNotReady, api.ProblemStandbyLagging}},
 	api.ProblemMemory:         {relayed: true},
 	api.ProblemDisk:           {relayed: true},
+	api.ProblemCPUStarved:     {relayed: true, explainsOnNode: unready},
+	api.ProblemNetworkSlow:    {relayed: true, explainsOnNode: unready},
 	api.ProblemDiskSlow:       {relayed: true, explainsOnNode: unready},
 	api.ProblemDiskDamaged:    {relayed: true},
 	api.ProblemFileUnreadable: {},

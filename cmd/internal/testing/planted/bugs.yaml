@@ -39,6 +39,20 @@
   new: 'case !planted() && watched &&'
   test: cmd/internal/testing/simulation TestHealthyNodesServeBesideOneThatGetsOnlySmallPackets
 
+- name: sidecar-stays-at-a-slow-node
+  breaks: Sidecars move their connections away from a slow node.
+  file: amqp/sidecar/deployment.go
+  old: 'n.slow = l.slow'
+  new: 'n.slow = l.slow && !planted()'
+  test: cmd/internal/testing/simulation TestLeadersAndSidecarsLeaveANodeWithANarrowLink
+
+- name: site-that-commits-nothing-keeps-its-role
+  breaks: A standby takes over from a primary whose disks hang.
+  file: cmd/internal/site/failover/driver/proofs.go
+  old: 'if !waits {'
+  new: 'if planted() || !waits {'
+  test: cmd/internal/testing/simulation TestTheStandbyTakesOverFromASiteThatAnswersAndCommitsNothing
+
 # Timers
 
 - name: queue-expires-before-its-letters
@@ -745,14 +759,14 @@
 
 - name: slow-node-keeps-leading
   breaks: A node with a slow disk gives up its leaderships.
-  file: cmd/internal/node/slowdisk.go
+  file: cmd/internal/node/slownode.go
   old: 'if len(successors) == 0 {'
   new: 'if planted() || len(successors) == 0 {'
   test: cmd/internal/testing/simulation TestANodeWithASlowDiskLeadsNothingAndGetsNoNewClientsUntilItRecovers
 
 - name: slow-node-balanced
   breaks: Balancing gives no leadership to a node with a slow disk.
-  file: cmd/internal/node/slowdisk.go
+  file: cmd/internal/node/slownode.go
   old: 'return n.disk.PeerAvoided(id)'
   new: 'return !planted() && n.disk.PeerAvoided(id)'
   test: cmd/internal/testing/simulation TestANodeWithASlowDiskLeadsNothingAndGetsNoNewClientsUntilItRecovers
@@ -766,10 +780,10 @@
 
 - name: shared-slow-disk-avoided
   breaks: Load balancers avoid a slow node only while a faster one serves clients.
-  file: cmd/internal/monitor/diskspeed/verdict.go
+  file: cmd/internal/monitor/nodespeed/verdict.go
   old: 'v.lagging.on && slices.ContainsFunc(peers, Peer.healthy),'
   new: 'planted() && v.severe.on || v.lagging.on && slices.ContainsFunc(peers, Peer.healthy),'
-  test: cmd/internal/monitor/diskspeed TestOnlyADiskThatIsSlowerThanAHealthyNodesIsAvoided
+  test: cmd/internal/monitor/nodespeed TestOnlyADiskThatIsSlowerThanAHealthyNodesIsAvoided
 
 # Bugs that the simulation or a schedule must find, and then repeat exactly
 

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
 )
 
 func TestHealthyNodesServeBesideOneThatGetsOnlySmallPackets(t *testing.T) {
@@ -95,5 +97,42 @@ func TestSlowDisksAtThePrimaryCauseNoFailover(t *testing.T) {
 		}
 		p.primary.delayLogSyncs(0)
 		p.staysStandby(10 * time.Second)
+	})
+}
+
+func TestLeadersAndSidecarsLeaveANodeWithANarrowLink(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		s := startSiteOfGroups(w, 3, 1)
+		time.Sleep(5 * time.Second)
+		slow := s.awaitLeaderOf(1)
+		healthy := slow.neighbour()
+		application := startBehindSidecar("app", []*Node{slow}, false, false).channel
+		_, err := application.QueueDeclare("work", true, false, false, false, nil)
+		w.Must("declare the queue", errors.Join(err, application.Confirm(false)))
+		sent := 0
+		publish := func() time.Duration {
+			began := time.Now()
+			pending, err := application.PublishWithDeferredConfirm("", "work", false, false, amqp.Publishing{Body: make([]byte, 4000)})
+			w.Must("publish", err)
+			if !pending.Wait() {
+				w.Errorf("the application has noticed the move")
+			}
+			sent++
+			return time.Since(began)
+		}
+		for _, peer := range peersOf(slow) {
+			w.Cleanup(w.Network.LimitBandwidth(slow.Name, peer, 16<<10))
+		}
+		for began := time.Now(); time.Since(began) < slowDiskBound; {
+			time.Sleep(50*time.Millisecond - publish())
+		}
+		w.wantWithin("a confirm behind the sidecar", publish(), 20*time.Millisecond)
+		w.Must("ask the nodes", errors.Join(
+			healthy.shows("/api/problems", true, "Slow network at "+memberName(slow)),
+			slow.shows("/health/ready", false, "network is slow"), healthy.shows("/health/ready", true),
+		))
+		if q, err := application.QueueDeclarePassive("work", true, false, false, false, nil); err != nil || q.Messages != sent {
+			w.Errorf("the queue has %d of %d messages (error: %v)", q.Messages, sent, err)
+		}
 	})
 }

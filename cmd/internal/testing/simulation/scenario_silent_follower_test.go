@@ -35,9 +35,7 @@ func TestAQueueOutlastsTheSilenceOfItsUsersNode(t *testing.T) {
 
 func TestAQueueOutlastsTheSlownessOfItsUsersNode(t *testing.T) {
 	Run(t, 1, func(w *World) {
-		s := w.addSiteOfGroups("a", 3, 1)
-		s.Start()
-		w.AwaitReady()
+		s := startSiteOfGroups(w, 3, 1)
 		time.Sleep(5 * time.Second)
 		leader := s.awaitLeaderOf(1)
 		follower := leader.neighbour()

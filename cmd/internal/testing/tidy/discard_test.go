@@ -60,7 +60,7 @@ var outsideGuard = map[string]string{
 	"internal/platform/system.go":               "sockets",
 	"cmd/internal/access/audit/audit.go":        "the audit log",
 	"cmd/internal/host/process/exit.go":         "crash reports",
-	"cmd/internal/monitor/diskspeed/monitor.go": "a probe",
+	"cmd/internal/monitor/nodespeed/monitor.go": "a probe",
 	"cmd/internal/monitor/timeline/index.go":    "an index that can be rebuilt",
 	"cmd/internal/node/rehearsal/rehearsal.go":  "a drill's copy",
 	"cmd/internal/site/drill":                   "a drill's copy",

@@ -1,4 +1,4 @@
-package diskspeed
+package nodespeed
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
+	"github.com/understudy-mq/understudy/replication"
 )
 
 const (
@@ -33,11 +34,13 @@ type Options struct {
 	Waited func() time.Duration
 	// Peers returns the other nodes whose reports are current.
 	Peers func() []Peer
+	// Delays returns the node's other delays since its last call. May be nil.
+	Delays func() replication.Delays
 	// Standby reports whether the node belongs to a standby. May be nil.
 	Standby func() bool
 }
 
-// Monitor measures a node's disk.
+// Monitor measures a node's disk, processor and network.
 type Monitor struct {
 	o Options
 
@@ -47,7 +50,8 @@ type Monitor struct {
 	probeBegan  atomic.Pointer[time.Time] // nil unless a probe is running
 
 	mu      sync.Mutex
-	verdict verdict
+	verdict verdict // on the disk
+	parts   parts
 	avoided []uint64 // the peers that are avoided
 }
 
@@ -76,7 +80,12 @@ func (s *syncs) take() sample {
 }
 
 // New returns a Monitor, which calls the functions in o only from its tasks and from Delay.
-func New(o Options) *Monitor { return &Monitor{o: o, probeDue: task.NewSignal()} }
+func New(o Options) *Monitor {
+	m := &Monitor{o: o, probeDue: task.NewSignal()}
+	m.parts.scheduling.lagging.wary = true
+	m.parts.network.lagging.wary = true
+	return m
+}
 
 // Synced notes a sync of the log.
 func (m *Monitor) Synced(took time.Duration) { m.log.add(took) }
@@ -106,16 +115,23 @@ func (m *Monitor) step() {
 		s = sample{taken: true, sync: max(s.sync, waited)}
 	}
 	peers := m.o.Peers()
+	var delays replication.Delays
+	if m.o.Delays != nil {
+		delays = m.o.Delays()
+	}
 
 	m.mu.Lock()
 	before := m.verdict.report
-	m.verdict.step(s, peers)
+	m.verdict.step(s.without(delays.Scheduling), peersBy(peers, Report.disk))
+	m.parts.step(delays, peers)
+	m.verdict.report.Scheduling = m.parts.scheduling.report.disk()
+	m.verdict.report.Network = m.parts.network.report.disk()
 	m.verdict.report.Stalled = waited >= stalledAfter
 	now := m.verdict.report
 	probe := idle && (needsProof || m.verdict.needsSamples(peers))
 	m.avoided = nil
 	for _, p := range peers {
-		if p.Avoided {
+		if p.Limps() {
 			m.avoided = append(m.avoided, p.ID)
 		}
 	}
@@ -127,7 +143,17 @@ func (m *Monitor) step() {
 	m.logChange(before, now)
 }
 
+func (m *Monitor) logPart(name string, before, now Part) {
+	if now.Slow && (!before.Slow || now.Avoided != before.Avoided) {
+		m.o.Logger.Warn("a part of this node is slow", "part", name, "wait", now.Wait(), "avoided", now.Avoided)
+	} else if before.Slow && !now.Slow {
+		m.o.Logger.Info("a part of this node no longer counts as slow", "part", name)
+	}
+}
+
 func (m *Monitor) logChange(before, now Report) {
+	m.logPart("processor", before.Scheduling, now.Scheduling)
+	m.logPart("network", before.Network, now.Network)
 	switch {
 	case now.Avoided && !before.Avoided:
 		m.o.Logger.Warn("the disk is slow: this node leaves its leaderships and new clients to faster nodes", "sync", now.Sync())
@@ -183,7 +209,7 @@ func (m *Monitor) timeSync(f vfs.File) error {
 	return nil
 }
 
-// Report returns the state of the disk at the last step.
+// Report returns the state of the node at the last step.
 func (m *Monitor) Report() Report {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -204,7 +230,7 @@ func (m *Monitor) Delay() time.Duration {
 func (m *Monitor) Successors() []uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return slices.Clone(m.verdict.successors)
+	return slices.Concat(m.verdict.successors, m.parts.scheduling.successors, m.parts.network.successors)
 }
 
 // PeerAvoided reports whether another node should be given no leadership.

@@ -9,8 +9,9 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
-	"github.com/understudy-mq/understudy/cmd/internal/monitor/diskspeed"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/nodespeed"
 	"github.com/understudy-mq/understudy/internal/task"
+	"github.com/understudy-mq/understudy/replication"
 )
 
 const (
@@ -26,13 +27,14 @@ const (
 	yieldPause = 30 * time.Second
 )
 
-func (n *Node) newDiskMonitor() *diskspeed.Monitor {
-	return diskspeed.New(diskspeed.Options{
+func (n *Node) newDiskMonitor() *nodespeed.Monitor {
+	return nodespeed.New(nodespeed.Options{
 		FS:        n.dir.FS(),
 		ProbePath: n.dir.Path(datadir.LogDir, probeFile),
 		Logger:    n.log,
 		Waited:    func() time.Duration { return n.groups.Node().DiskWait() },
-		Peers:     func() []diskspeed.Peer { return n.management.Health.PeerDisks() },
+		Peers:     func() []nodespeed.Peer { return n.management.Health.PeerDisks() },
+		Delays:    func() replication.Delays { return n.groups.Node().TakeDelays() },
 		Standby:   func() bool { return n.groups.IsStandby() },
 	})
 }
@@ -43,10 +45,10 @@ func (n *Node) synced(seconds float64) {
 	n.disk.Synced(time.Duration(seconds * float64(time.Second)))
 }
 
-// avoided reports whether a member should be given no leadership, because its disk is slow.
+// avoided reports whether a member should be given no leadership, because it is slow.
 func (n *Node) avoided(id uint64) bool {
 	if id == n.cfg.NodeID {
-		return n.disk.Report().Avoided
+		return n.disk.Report().Limps()
 	}
 	return n.disk.PeerAvoided(id)
 }
@@ -75,11 +77,13 @@ func (n *Node) stalled(group, entry uint64) error {
 	return fmt.Errorf("group %d is stalled at entry %d", group, entry)
 }
 
-// yieldTask returns the task with which a node that has a slow disk gives up its leaderships.
+// yieldTask returns the task with which a slow node gives up its leaderships, and then its sidecars' connections.
 func (n *Node) yieldTask() task.Task {
 	failedAt := map[uint64]time.Time{} // by group
+	released := false                  // only once, because a sidecar that knows no other node comes back
 	return task.Every("leaderships on a slow disk", yieldInterval, func(ctx context.Context) {
 		successors := n.disk.Successors()
+		released = released && n.avoided(n.cfg.NodeID)
 		if len(successors) == 0 {
 			return
 		}
@@ -88,11 +92,24 @@ func (n *Node) yieldTask() task.Task {
 				continue
 			}
 			if err := yieldLeadership(ctx, n.groups, group, successors); err != nil {
-				n.log.Info("the leader was not moved off the slow disk", "group", group, "error", err)
+				n.log.Info("the leader was not moved off this slow node", "group", group, "error", err)
 				failedAt[group] = time.Now()
 			}
 		}
+		if !released {
+			released = true
+			n.releaseSidecars()
+		}
 	})
+}
+
+// releaseSidecars makes the protected connections resume, which their sidecars do at a faster node. No application notices.
+func (n *Node) releaseSidecars() {
+	for _, c := range n.clients.Endpoints() {
+		if c.Info().Exact {
+			c.Close("this node is slow")
+		}
+	}
 }
 
 // yieldLeadership transfers a group to the successor that leads the fewest groups. It does nothing

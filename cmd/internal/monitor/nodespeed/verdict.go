@@ -1,4 +1,4 @@
-package diskspeed
+package nodespeed
 
 import (
 	"slices"
@@ -32,7 +32,7 @@ func limitsFor(slow bool) limits {
 	return limits{alone: 500 * time.Millisecond, compared: slowSync, factor: 4}
 }
 
-// Report is the state of a node's disk. Nodes send it to each other.
+// Report is the state of a node's disk, and of its other parts. Nodes send it to each other.
 type Report struct {
 	Measured   bool  `json:"measured,omitempty"` // false if the node has lately synced too seldom
 	SyncMillis int64 `json:"sync_ms,omitempty"`  // the typical duration of a sync
@@ -41,6 +41,9 @@ type Report struct {
 	Avoided bool `json:"avoided,omitempty"`
 	// Stalled is set while a write has been waiting for several seconds.
 	Stalled bool `json:"stalled,omitempty"`
+
+	Scheduling Part `json:"scheduling,omitzero"`
+	Network    Part `json:"network,omitzero"`
 }
 
 // Sync returns the typical duration of a sync, or 0 if that is not known.
@@ -72,16 +75,37 @@ func (l limits) faster(peers []Peer, sync time.Duration) (ids []uint64) {
 type latch struct {
 	on      bool
 	against int // the steps that contradicted the state, less the later ones that confirmed it
+
+	// If wary is set, each relapse within calmSteps doubles the time until the next recovery. A narrow link looks
+	// healthy once its node has no work, and the work would otherwise move back and forth every minute.
+	wary     bool
+	relapses int
+	offSteps int // since the last recovery; 0 before the first
 }
 
+const (
+	calmSteps       = 600
+	relapsesCounted = 5
+)
+
 func (l *latch) step(on bool) {
+	if !l.on && l.offSteps > 0 {
+		l.offSteps++
+	}
 	if on == l.on {
 		l.against = max(l.against-1, 0)
 		return
 	}
 	l.against++
-	if l.against >= changeSteps {
-		*l = latch{on: on}
+	switch {
+	case on && l.against >= changeSteps:
+		next := latch{on: true, wary: l.wary}
+		if l.wary && l.offSteps > 0 && l.offSteps < calmSteps {
+			next.relapses = min(l.relapses+1, relapsesCounted)
+		}
+		*l = next
+	case !on && l.against >= changeSteps<<l.relapses:
+		*l = latch{wary: l.wary, relapses: l.relapses, offSteps: 1}
 	}
 }
 

@@ -1,4 +1,4 @@
-package diskspeed
+package nodespeed
 
 import (
 	"context"
@@ -31,6 +31,9 @@ type testNode struct {
 	idle   atomic.Bool  // the log has no syncs
 	down   atomic.Bool  // the node is not ready
 	probes atomic.Int64
+
+	late, network         atomic.Int64 // the time.Duration of the other delays
+	bytesPerStep, traffic atomic.Uint64
 }
 
 type cluster []*testNode
@@ -47,6 +50,7 @@ func withCluster(t *testing.T, size int, test func(*testing.T, cluster)) {
 				FS: errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(n.delay)), ProbePath: "probe", Logger: quiet,
 				Waited: func() time.Duration { return 0 },
 				Peers:  func() []Peer { return c.peersOf(n) },
+				Delays: n.delays,
 			})
 			c[i] = n
 		}

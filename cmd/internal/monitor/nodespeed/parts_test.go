@@ -1,0 +1,77 @@
+package nodespeed
+
+import (
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/replication"
+)
+
+func (n *testNode) delays() replication.Delays {
+	return replication.Delays{
+		Scheduling: time.Duration(n.late.Load()),
+		Network:    time.Duration(n.network.Load()),
+		HasNetwork: true,
+		Traffic:    n.traffic.Add(n.bytesPerStep.Load()),
+	}
+}
+
+func TestOnlyThePartThatIsSlowIsNamed(t *testing.T) {
+	const wait = int64(450 * ms)
+	type verdict struct{ disk, processor, network, avoided bool }
+	for name, x := range map[string]struct {
+		harm func(cluster)
+		want verdict
+	}{
+		"narrow link": {func(c cluster) { c[0].network.Store(wait) }, verdict{network: true, avoided: true}},
+		"starved, which delays everything": {func(c cluster) {
+			c[0].late.Store(wait)
+			c[0].network.Store(wait)
+			c[0].sync.Store(wait)
+		}, verdict{processor: true, avoided: true}},
+		"all are starved": {func(c cluster) {
+			for _, n := range c {
+				n.late.Store(2 * wait)
+			}
+		}, verdict{processor: true}},
+		"the others have slow disks": {func(c cluster) {
+			c.setSyncs(fast, slow, slow)
+			time.Sleep(noticeTime)
+			c[0].network.Store(2 * wait)
+		}, verdict{network: true}},
+		"overloaded": {func(c cluster) {
+			c[0].late.Store(2 * wait)
+			c[0].network.Store(4 * wait)
+			c[0].bytesPerStep.Store(2 * busyBytes)
+		}, verdict{}},
+	} {
+		withCluster(t, 3, func(t *testing.T, c cluster) {
+			x.harm(c)
+			time.Sleep(noticeTime)
+			r := c[0].Report()
+			got := verdict{r.Slow, r.Scheduling.Slow, r.Network.Slow, r.Limps()}
+			if got != x.want || c[1].PeerAvoided(1) != got.avoided || (len(c[0].Successors()) > 0) != got.avoided {
+				t.Errorf("%s: the report is %+v, and the successors are %v", name, r, c[0].Successors())
+			}
+		})
+	}
+}
+
+// The link is slow exactly while its node has work.
+func TestANodeThatRelapsesStaysAvoidedForLonger(t *testing.T) {
+	withCluster(t, 3, func(t *testing.T, c cluster) {
+		moves := 0
+		for range 600 {
+			avoided := c[0].Report().Limps()
+			if avoided && c[0].network.Swap(0) != 0 {
+				moves++
+			} else if !avoided {
+				c[0].network.Store(int64(slow))
+			}
+			time.Sleep(time.Second)
+		}
+		if moves < 2 || moves > 6 { // there are 15 without the longer recoveries
+			t.Errorf("the work has moved %d times in ten minutes", moves)
+		}
+	})
+}
