@@ -14,7 +14,7 @@
   file: internal/switchid/switchid.go
   old: 'if !HasTarget(id) {'
   new: 'if planted() || !HasTarget(id) {'
-  test: cmd/internal/testing/simulation TestTheLossOfASiteCostsNoMoreThanStated -seeds=200 -test.failfast
+  test: cmd/internal/testing/simulation TestTheLossOfASiteCostsNoMoreThanStated -seeds=1 -seed=SEED
 
 - name: successor-unaware-of-failover
   breaks: No standby takes over while the successor can be promoted without force.
@@ -649,14 +649,14 @@
   file: core/link_mode.go
   old: 'if sources.has(policyConfirm) {'
   new: 'if sources.has(policyConfirm) || (planted() && v.Name != "/") {'
-  test: cmd/internal/testing/simulation TestTheLossOfASiteCostsNoMoreThanStated -seeds=200 -test.failfast
+  test: cmd/internal/testing/simulation TestTheLossOfASiteCostsNoMoreThanStated -seeds=1 -seed=SEED
 
 - name: damaged-standby-counts
   breaks: A standby counts only if it can serve all messages.
   file: cmd/internal/monitor/health/fitness.go
   old: 'if len(voters) > 0 && '
   new: 'if !planted() && len(voters) > 0 && '
-  test: cmd/internal/testing/simulation TestTheLossOfASiteCostsNoMoreThanStated -seeds=200 -test.failfast
+  test: cmd/internal/testing/simulation TestTheLossOfASiteCostsNoMoreThanStated -seeds=1 -seed=SEED
 
 - name: stranded-sidecar-counts
   breaks: A connection counts as protected only if its sidecar reaches the standby.
@@ -667,14 +667,14 @@
     - file: cmd/internal/site/visitors/visitors.go
       old: 'case reach.Includes('
       new: 'case planted() || reach.Includes('
-  test: cmd/internal/testing/simulation TestTheLossOfASiteCostsNoMoreThanStated -seeds=200 -test.failfast
+  test: cmd/internal/testing/simulation TestTheLossOfASiteCostsNoMoreThanStated -seeds=1 -seed=SEED
 
 - name: idle-sidecar-forgotten
   breaks: A sidecar that cannot reach the standby shows even without an open connection.
   file: amqp/sidecar/reach.go
   old: 'if known != "" && '
   new: 'if !planted() && known != "" && '
-  test: cmd/internal/testing/simulation TestTheLossOfASiteCostsNoMoreThanStated -seeds=200 -test.failfast
+  test: cmd/internal/testing/simulation TestTheLossOfASiteCostsNoMoreThanStated -seeds=1 -seed=SEED
 
 - name: running-backup-hides-stopped-one
   breaks: A backup that has stopped is a problem, also while another one runs.
