@@ -24,6 +24,14 @@ type BackupJob struct {
 	Until       int64  `json:"until"`              // that backup's recovery point, in Unix ms
 }
 
+// newestAtItsDestination reports whether a reader is a continuous backup after which none went to its destination.
+// Without this test, any running backup would count as the replacement of those that have stopped.
+func newestAtItsDestination(jobs []BackupJob, reader string) bool {
+	i := slices.IndexFunc(jobs, func(j BackupJob) bool { return j.Continuous && j.Reader == reader })
+	later := func(j BackupJob) bool { return j.Destination == jobs[i].Destination && j.Until > jobs[i].Until }
+	return i >= 0 && !slices.ContainsFunc(jobs, later)
+}
+
 // staleBackups reports backups that were interrupted or, failing that, a last backup that is too
 // old.
 func staleBackups(f *Facts) (found []api.Problem) {
@@ -31,9 +39,8 @@ func staleBackups(f *Facts) (found []api.Problem) {
 		return nil
 	}
 	for _, r := range f.Link.Readers {
-		// Only its own job replaces a continuous backup. Otherwise any running backup would hide the stop of the others.
-		current := slices.ContainsFunc(f.Link.BackupJobs, func(j BackupJob) bool { return j.Continuous && j.Reader == r.Name })
-		replaced := !current && f.BackupAge != nil && *f.BackupAge+backupSilence.Seconds()/2 < r.Silent
+		overtaken := f.BackupAge != nil && *f.BackupAge+backupSilence.Seconds()/2 < r.Silent
+		replaced := overtaken && !newestAtItsDestination(f.Link.BackupJobs, r.Name)
 		if r.Kind != KindBackup || replaced || duration(r.Silent) <= min(backupSilence, f.Link.Retention/2) {
 			continue
 		}

@@ -65,6 +65,8 @@ func (x *Jobs) Note(b *wire.Beat) {
 		Destination: strings.ToValidUTF8(b.Destination[:min(len(b.Destination), jobTextBytes)], ""),
 		Continuous:  b.Continuous, Reader: b.Reader, Until: min(b.Restorable, time.Now().UnixMilli()),
 	}}
+	replaces := func(old health.BackupJob) bool { return old.Continuous && old.Destination == j.Destination }
+	urgent := j.Continuous || slices.ContainsFunc(x.List(), replaces)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	waiting, known := x.reported[j.parameter()]
@@ -73,7 +75,7 @@ func (x *Jobs) Note(b *wire.Beat) {
 		j.due = waiting.due
 	case len(x.reported) >= jobsKept:
 		return
-	case !j.Continuous: // an entry at once would make every single backup differ from an idle cluster's state
+	case !urgent: // an entry at once would make every single backup differ from an idle cluster's state
 		j.due = time.Now().Add(jobPrecision)
 	}
 	x.reported[j.parameter()] = j
