@@ -93,6 +93,7 @@ type group struct {
 	rival    string // a standby besides the synchronous one that could be promoted
 
 	synchronous synchronous
+	stopwatch   stopwatch
 }
 
 // unknownVhost stands for the vhost of a session or stream that the state machine has already
@@ -440,6 +441,7 @@ func (g *group) release() {
 	}
 	g.streams.release(covered, g.mode) // before the confirms, so that a client can read a confirmed message
 	g.releaseEffects(covered)
+	g.endTiming(covered)
 	if g.released != nil {
 		close(g.released)
 		g.released = nil

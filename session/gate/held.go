@@ -144,6 +144,7 @@ func (b *heldEffects) precedes(e *core.Effect) bool {
 // hold appends an effect to its session's list. A delivery drops its record, which would keep a
 // whole log entry in memory; the record is read from the store when the delivery is sent.
 func (g *group) hold(e *core.Effect, vhost string, at position) {
+	g.startTiming(at)
 	b := g.held[e.Session]
 	if b == nil {
 		b = &heldEffects{vhost: vhost, channels: map[uint16]int{}}

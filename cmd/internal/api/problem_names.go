@@ -8,6 +8,7 @@ const (
 	ProblemDiskSlow       = "disk-slow"
 	ProblemCPUStarved     = "cpu-starved"
 	ProblemNetworkSlow    = "network-slow"
+	ProblemStandbySlow    = "standby-slow"
 	ProblemDiskDamaged    = "disk-damaged"
 	ProblemFileUnreadable = "file-unreadable"
 	ProblemDiskRepaired   = "disk-repaired"

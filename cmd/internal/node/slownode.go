@@ -29,13 +29,15 @@ const (
 
 func (n *Node) newDiskMonitor() *nodespeed.Monitor {
 	return nodespeed.New(nodespeed.Options{
-		FS:        n.dir.FS(),
-		ProbePath: n.dir.Path(datadir.LogDir, probeFile),
-		Logger:    n.log,
-		Waited:    func() time.Duration { return n.groups.Node().DiskWait() },
-		Peers:     func() []nodespeed.Peer { return n.management.Health.PeerDisks() },
-		Delays:    func() replication.Delays { return n.groups.Node().TakeDelays() },
-		Standby:   func() bool { return n.groups.IsStandby() },
+		FS:          n.dir.FS(),
+		ProbePath:   n.dir.Path(datadir.LogDir, probeFile),
+		Logger:      n.log,
+		Waited:      func() time.Duration { return n.groups.Node().DiskWait() },
+		Peers:       func() []nodespeed.Peer { return n.management.Health.PeerDisks() },
+		Delays:      func() replication.Delays { return n.groups.Node().TakeDelays() },
+		StandbyWait: func() (time.Duration, bool) { return n.gate.TakeWait() },
+		Measured:    func(part string, wait time.Duration) { n.metrics.Waited(part, wait) },
+		Standby:     func() bool { return n.groups.IsStandby() },
 	})
 }
 

@@ -219,6 +219,7 @@ var states = append(placementStates, []state{
 	})}},
 	{"cpu-starved", "for 450ms at a time", changes{func(f *Facts) { f.DiskSpeed.Scheduling = nodespeed.Part{Millis: 450, Slow: true} }}},
 	{"network-slow", "now by 300ms", changes{func(f *Facts) { f.DiskSpeed.Network = nodespeed.Part{Millis: 300, Slow: true} }}},
+	{"standby-slow", "now wait for 400ms", changes{func(f *Facts) { f.DiskSpeed.Standby = nodespeed.Part{Millis: 400, Slow: true} }}},
 	{"disk-slow", "now take 800ms", changes{func(f *Facts) {
 		f.DiskSpeed.Slow = true
 		f.DiskSpeed.SyncMillis = 800

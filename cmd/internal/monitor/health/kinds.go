@@ -67,6 +67,7 @@ var kinds = map[string]kind{
 	api.ProblemDisk:           {relayed: true},
 	api.ProblemCPUStarved:     {relayed: true, explainsOnNode: unready},
 	api.ProblemNetworkSlow:    {relayed: true, explainsOnNode: unready},
+	api.ProblemStandbySlow:    {relayed: true, acceptable: true},
 	api.ProblemDiskSlow:       {relayed: true, explainsOnNode: unready},
 	api.ProblemDiskDamaged:    {relayed: true},
 	api.ProblemFileUnreadable: {},

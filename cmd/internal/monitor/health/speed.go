@@ -44,6 +44,13 @@ func slowParts(f *Facts) (found []api.Problem) {
 			Remedy: "Check the host's network for lost packets, bandwidth limits and other traffic.",
 		})
 	}
+	if part := f.DiskSpeed.Standby; part.Slow {
+		found = append(found, api.Problem{
+			ID: api.ProblemStandbySlow, Severity: api.Warning, What: "The standby slows down the confirms",
+			Why:    fmt.Sprintf("Confirms have waited long for it for at least 15 seconds, and now wait for %v.", part.Wait()),
+			Remedy: "On the standby, run: understudy problems. If that names nothing, check the link for lost packets and bandwidth limits.",
+		})
+	}
 	return found
 }
 

@@ -36,6 +36,10 @@ type Options struct {
 	Peers func() []Peer
 	// Delays returns the node's other delays since its last call. May be nil.
 	Delays func() replication.Delays
+	// StandbyWait returns the mean wait of confirms for the standby since its last call, if any has waited. May be nil.
+	StandbyWait func() (time.Duration, bool)
+	// Measured gets each part's wait, for each second in which there was one to measure. May be nil.
+	Measured func(part string, wait time.Duration)
 	// Standby reports whether the node belongs to a standby. May be nil.
 	Standby func() bool
 }
@@ -52,6 +56,7 @@ type Monitor struct {
 	mu      sync.Mutex
 	verdict verdict // on the disk
 	parts   parts
+	standby standby
 	avoided []uint64 // the peers that are avoided
 }
 
@@ -119,13 +124,21 @@ func (m *Monitor) step() {
 	if m.o.Delays != nil {
 		delays = m.o.Delays()
 	}
+	var held sample
+	if m.o.StandbyWait != nil {
+		held.sync, held.taken = m.o.StandbyWait()
+	}
+	s = s.without(delays.Scheduling)
+	held = held.without(delays.Scheduling)
+	m.export(delays, s, held)
 
 	m.mu.Lock()
 	before := m.verdict.report
-	m.verdict.step(s.without(delays.Scheduling), peersBy(peers, Report.disk))
+	m.verdict.step(s, peersBy(peers, Report.disk))
 	m.parts.step(delays, peers)
 	m.verdict.report.Scheduling = m.parts.scheduling.report.disk()
 	m.verdict.report.Network = m.parts.network.report.disk()
+	m.verdict.report.Standby = m.standby.judge(held)
 	m.verdict.report.Stalled = waited >= stalledAfter
 	now := m.verdict.report
 	probe := idle && (needsProof || m.verdict.needsSamples(peers))
@@ -141,6 +154,20 @@ func (m *Monitor) step() {
 		m.probeDue.Wake()
 	}
 	m.logChange(before, now)
+}
+
+// export passes the samples of a step to Options.Measured.
+func (m *Monitor) export(d replication.Delays, disk, standby sample) {
+	if m.o.Measured == nil {
+		return
+	}
+	m.o.Measured("scheduling", d.Scheduling)
+	peers := sample{taken: d.HasNetwork, sync: d.Network}.without(d.Scheduling)
+	for part, s := range map[string]sample{"disk": disk, "peers": peers, "standby": standby} {
+		if s.taken {
+			m.o.Measured(part, s.sync)
+		}
+	}
 }
 
 func (m *Monitor) logPart(name string, before, now Part) {

@@ -44,6 +44,7 @@ type Report struct {
 
 	Scheduling Part `json:"scheduling,omitzero"`
 	Network    Part `json:"network,omitzero"`
+	Standby    Part `json:"standby,omitzero"` // the wait of this node's confirms
 }
 
 // Sync returns the typical duration of a sync, or 0 if that is not known.
@@ -127,8 +128,7 @@ type verdict struct {
 
 // step takes the sample of one second.
 func (v *verdict) step(s sample, peers []Peer) {
-	copy(v.window[1:], v.window[:])
-	v.window[0] = s
+	v.note(s)
 	sync, measured := v.median()
 	faster := limitsFor(v.lagging.on).faster(peers, sync)
 	v.severe.step(sync >= limitsFor(v.severe.on).alone)
@@ -143,6 +143,11 @@ func (v *verdict) step(s sample, peers []Peer) {
 	if v.report.Avoided {
 		v.successors = faster
 	}
+}
+
+func (v *verdict) note(s sample) {
+	copy(v.window[1:], v.window[:])
+	v.window[0] = s
 }
 
 // median returns the typical sample of the window, or 0 and false if there are too few.

@@ -97,6 +97,7 @@ type Metrics struct {
 	registry                   *prometheus.Registry
 	sums                       *prometheus.Registry // the sums of per-object metrics, which only /metrics has
 	fsync                      prometheus.Histogram
+	waits                      *prometheus.HistogramVec
 	leaders                    prometheus.Counter
 	checkpoint                 prometheus.Histogram
 	checkpointBytes, evacuated prometheus.Counter
@@ -118,6 +119,11 @@ func NewMetrics(logger *slog.Logger) *Metrics {
 			Help:    "Time that an fdatasync of the log took.",
 			Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16), // 0.1 ms to 3.3 s
 		}),
+		waits: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name:    "understudy_confirm_wait_seconds",
+			Help:    "Time that a part adds to a confirm, sampled once a second: late scheduling, a disk sync, the queue to the peers, or the standby.",
+			Buckets: prometheus.ExponentialBuckets(0.001, 4, 7), // 1 ms to 4 s
+		}, []string{"part"}),
 		leaders: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "understudy_leader_changes_total",
 			Help: "Leader changes that this node has seen, all groups together.",
@@ -140,6 +146,10 @@ func NewMetrics(logger *slog.Logger) *Metrics {
 	}
 	m.registry.MustRegister(m.fsync, m.leaders, m.checkpoint, m.checkpointBytes, m.evacuated, m.steps, collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	m.registry.MustRegister(m.waits)
+	for _, part := range []string{"scheduling", "disk", "peers", "standby"} {
+		m.waits.WithLabelValues(part)
+	}
 	m.countPanics()
 	m.countPulls()
 	return m
@@ -147,6 +157,11 @@ func NewMetrics(logger *slog.Logger) *Metrics {
 
 // Synced notes an fsync of the log that took seconds.
 func (m *Metrics) Synced(seconds float64) { m.fsync.Observe(seconds) }
+
+// Waited notes a sample of the time that a part adds to a confirm.
+func (m *Metrics) Waited(part string, wait time.Duration) {
+	m.waits.WithLabelValues(part).Observe(wait.Seconds())
+}
 
 // Checkpoint notes a checkpoint of a group's state.
 func (m *Metrics) Checkpoint(_ uint64, bytes int, seconds float64) {

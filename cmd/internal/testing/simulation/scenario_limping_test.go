@@ -2,11 +2,14 @@ package simulation
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
 func TestHealthyNodesServeBesideOneThatGetsOnlySmallPackets(t *testing.T) {
@@ -134,5 +137,29 @@ func TestLeadersAndSidecarsLeaveANodeWithANarrowLink(t *testing.T) {
 		if q, err := application.QueueDeclarePassive("work", true, false, false, false, nil); err != nil || q.Messages != sent {
 			w.Errorf("the queue has %d of %d messages (error: %v)", q.Messages, sent, err)
 		}
+	})
+}
+
+func TestTheStatusNamesASlowStandbyButNotItsDistance(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		p := addLinkedSites(w, 1, 1, 1).withMemoryStore().start().protect()
+		primary := p.primary.contact()
+		w.Network.SetDelay(primary.Name, p.standby.contact().Name, 120*time.Millisecond)
+		client := primary.openClient("")
+		client.declare("classic", "work")
+		for _, step := range []struct {
+			sync time.Duration
+			slow bool
+		}{{0, false}, {400 * time.Millisecond, true}, {0, false}} {
+			p.standby.delayLogSyncs(step.sync)
+			for began := time.Now(); time.Since(began) < slowDiskBound; {
+				client.store("work", "a job")
+			}
+			problems := mustGet[[]api.Problem](primary, "/api/problems")
+			if slices.ContainsFunc(problems, func(x api.Problem) bool { return x.ID == api.ProblemStandbySlow }) != step.slow {
+				w.Errorf("with syncs of %v at the standby, the problems are %+v", step.sync, problems)
+			}
+		}
+		w.Must("read the metrics", primary.shows("/metrics", true, `understudy_confirm_wait_seconds_bucket{part="standby",le="0.064"} 0`))
 	})
 }
