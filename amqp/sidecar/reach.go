@@ -1,6 +1,9 @@
 package sidecar
 
 import (
+	"errors"
+	"io"
+	"syscall"
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/internal/exact"
@@ -13,19 +16,25 @@ const reachLasts = 2*upkeepPause + time.Second
 // reviewReach updates the report of the standbys that have greeted the sidecar. x.mu is held.
 func (x *nodes) reviewReach() {
 	var sites []string
-	allServe := true
+	allAnswer := true
 	for _, n := range x.all {
-		allServe = allServe && n.up
+		allAnswer = allAnswer && (n.up || tookConnection(n.problem))
 		if n.site != "" && n.deployment == x.known && time.Since(n.greetedAt) < reachLasts {
 			sites = append(sites, n.site)
 		}
 	}
-	balanced := x.s.o.NoDiscovery && allServe // a balancer leads to a standby only after its promotion
+	balanced := x.s.o.NoDiscovery && allAnswer // a balancer leads to a standby only after its promotion
 	if len(sites) == 0 && (balanced || !x.settled) {
 		x.reached.Store(nil)
 		return
 	}
 	x.reached.Store(new(reach.Report(sites)))
+}
+
+// tookConnection reports whether an address has closed a connection after accepting it, as a load balancer without an
+// active node does.
+func tookConnection(problem error) bool {
+	return errors.Is(problem, io.EOF) || errors.Is(problem, syscall.ECONNRESET) || errors.Is(problem, syscall.EPIPE)
 }
 
 // sendReach sends the report to a node that has just greeted a probe. An earlier report than that of the first

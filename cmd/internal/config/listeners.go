@@ -1,7 +1,6 @@
 package config
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -30,17 +29,6 @@ func (c Config) Address(p api.ClientPort) string {
 		"mqtt": c.MQTT, "mqtts": c.MQTTS, "web-mqtt": c.WebMQTT, "web-mqtts": c.WebMQTTS,
 		"stomp": c.STOMP, "stomps": c.STOMPS, "web-stomp": c.WebSTOMP, "web-stomps": c.WebSTOMPS,
 	}[p.Setting]
-}
-
-// ClientPorts returns the settings of the kinds of listener for messaging clients that are on, also as an extra listener.
-func (c Config) ClientPorts() (settings []string) {
-	extra := c.Extra()
-	for _, p := range api.ClientPorts {
-		if c.Address(p) != "" || slices.ContainsFunc(extra, func(l Listener) bool { return l.Protocol == p.Setting }) {
-			settings = append(settings, p.Setting)
-		}
-	}
-	return settings
 }
 
 // UsesWebCertificate reports whether a listener has --web-tls-cert instead of --tls-cert.

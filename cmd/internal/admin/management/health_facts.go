@@ -78,7 +78,7 @@ func (h *Health) facts() *health.Facts {
 	f.KeyError = encryption.KeyError
 	f.LoginProbes = h.o.Identities.Status().Probes
 	f.LocalLogins = slices.Contains(h.o.Config.AuthOrder(), "local")
-	f.ClientPorts = h.o.Config.ClientPorts()
+	f.ClientPorts, f.PublicPorts = clientPorts(h.o.Node.Listeners())
 	f.HasWitness = h.o.Config.Witness != ""
 	f.Rejoin = h.o.Rejoin.Status()
 	f.Link.RejoinRefusal = h.o.Rejoin.Refusal()
@@ -215,6 +215,20 @@ func plainClientPorts(listeners []api.Listener) (settings []string) {
 		return nil
 	}
 	return settings
+}
+
+// clientPorts returns the settings of the listeners for messaging clients, and of those that other hosts can reach.
+func clientPorts(listeners []api.Listener) (all, public []string) {
+	for _, l := range listeners {
+		p, ok := api.ClientPortOf(l.Protocol)
+		if ok && !slices.Contains(all, p.Setting) {
+			all = append(all, p.Setting)
+		}
+		if ok && !net.ParseIP(l.IPAddress).IsLoopback() && !slices.Contains(public, p.Setting) {
+			public = append(public, p.Setting)
+		}
+	}
+	return all, public
 }
 
 func (h *Health) acceptedWarnings() (ids []string) {

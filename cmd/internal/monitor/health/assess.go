@@ -19,6 +19,8 @@ type Verdict struct {
 
 	Fitness Fitness
 
+	certificateExpired bool
+
 	api.Status
 	// Findings are all results of this node's own health checks, including those that are not shown
 	// because another problem explains them or they are too recent. They are sent to the other nodes,
@@ -54,6 +56,7 @@ func Assess(f *Facts) Verdict {
 	v.sites = f.Link.Sites
 	v.accounts = f.ownAccounts()
 	v.Fitness = f.fitness()
+	v.certificateExpired = f.certificateExpired()
 	v.addHistory(f)
 	v.addCapacity(f)
 	v.Problems = []api.Problem{}

@@ -70,6 +70,7 @@ type Facts struct {
 	BackupWasContinuous bool
 
 	ClientPorts []string // the settings of the listeners for messaging clients that are on
+	PublicPorts []string // those of ClientPorts that are not only on loopback
 	LocalLogins bool     // auth-backends includes the cluster's own users
 	HasWitness  bool     // the setting witness is set
 
@@ -292,6 +293,8 @@ type Report struct {
 	Sites   map[string]string `json:"sites,omitempty"`
 	// Unusable is the sender's Cluster.Unusable; nil from an older release.
 	Unusable []api.IncompleteReplica `json:"unusable,omitempty"`
+	// CertificateExpired is set if the sender's certificate for messaging clients has expired.
+	CertificateExpired bool `json:"certificate_expired,omitempty"`
 	// Standbys has the accounts that the sender had at its last assessment.
 	Standbys map[string]Account `json:"standbys,omitempty"`
 }

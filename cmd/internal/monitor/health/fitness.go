@@ -29,6 +29,8 @@ func (f *Facts) fitness() Fitness {
 	hindrances := []string{api.ProblemMemory, api.ProblemDisk, api.ProblemLoginBackend}
 	if p := f.anyFinding(slices.Concat(shortages(f), silentBackends(f)), hindrances...); p != nil {
 		x.Hindrance = p.What
+	} else if f.anyExpired() {
+		x.Hindrance = "a certificate for its clients has expired"
 	}
 	switch s := f.Service(); {
 	case x.Incomplete != "":
@@ -84,12 +86,31 @@ func (c *Cluster) disksStalled() bool {
 	})
 }
 
-// loginPrefix marks a login backend among the entrances.
-const loginPrefix = "login:"
+// anyExpired reports whether an answering node has an expired certificate for messaging clients.
+func (f *Facts) anyExpired() bool {
+	return f.certificateExpired() || slices.ContainsFunc(f.answering(), func(m *Member) bool { return m.Report.CertificateExpired })
+}
+
+// certificateExpired is anyExpired for this node.
+func (f *Facts) certificateExpired() bool {
+	return slices.ContainsFunc(f.Certificates, func(c api.Expiring) bool {
+		_, forClients := api.ClientPortOf(c.Listener)
+		return forClients && c.Error == "" && c.NotAfter.Before(f.Now)
+	})
+}
+
+// These mark a login backend among the entrances, and a listener that other hosts can reach.
+const (
+	loginPrefix  = "login:"
+	publicPrefix = "public:"
+)
 
 // entrances returns the listeners and login backends of this node, as wire.Readiness names them.
 func (f *Facts) entrances() []string {
 	names := slices.Clone(f.ClientPorts)
+	for _, setting := range f.PublicPorts {
+		names = append(names, publicPrefix+setting)
+	}
 	if f.LocalLogins {
 		names = append(names, loginPrefix+"local")
 	}
@@ -108,8 +129,12 @@ func (f *Facts) missingEntrances(standby Account) string {
 	var missing []string
 	for _, name := range needed {
 		backend, logsIn := strings.CutPrefix(name, loginPrefix)
-		switch {
-		case !standby.usable() || slices.Contains(strings.Fields(standby.Entrances), name):
+		setting, public := strings.CutPrefix(name, publicPrefix)
+		switch has := strings.Fields(standby.Entrances); {
+		case !standby.usable() || slices.Contains(has, name):
+		case public && slices.Contains(has, setting):
+			missing = append(missing, "a listener "+setting+" that other hosts can reach")
+		case public: // the listener itself is named
 		case logsIn:
 			missing = append(missing, "the login backend "+backend)
 		default:

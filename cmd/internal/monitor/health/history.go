@@ -50,4 +50,5 @@ func (v *Verdict) Extend(r *Report) {
 	r.Capacity = v.capacity
 	r.Sites = v.sites
 	r.Standbys = v.accounts
+	r.CertificateExpired = v.certificateExpired
 }

@@ -18,6 +18,15 @@ func accounts(obstacle string, age time.Duration) func(*Facts) {
 	}
 }
 
+// standbyWith gives a primary the current account of a standby whose facts have a change.
+func standbyWith(change func(*Facts)) func(*Facts) {
+	return func(f *Facts) {
+		r := changed(healthy(), changes{asStandby, change}).fitness().Readiness
+		r.CompleteUntil = start.Add(-time.Second).UnixMilli()
+		f.Link.Readiness = map[string]wire.Readiness{"standby-s": r}
+	}
+}
+
 // damagedAt makes the replicas of group 1 unusable at node 1 and at some others.
 func damagedAt(others ...uint64) func(*Facts) {
 	return func(f *Facts) {
@@ -37,10 +46,13 @@ func TestTheStatedLossFollowsFromEvidence(t *testing.T) {
 	ldap := func(f *Facts) { f.LoginProbes = map[string]string{"ldap": ""} }
 	mqtt := func(f *Facts) { f.ClientPorts = []string{"mqtt"} }
 	local := func(f *Facts) { f.LocalLogins = true }
-	alarmed := func(f *Facts) {
-		r := changed(healthy(), changes{asStandby, func(f *Facts) { f.Disk.Alarm = true }}).fitness().Readiness
-		r.CompleteUntil = start.Add(-time.Second).UnixMilli()
-		f.Link.Readiness = map[string]wire.Readiness{"standby-s": r}
+	alarmed := standbyWith(func(f *Facts) { f.Disk.Alarm = true })
+	expired := standbyWith(func(f *Facts) {
+		f.Certificates = []api.Expiring{{Listener: "amqp/ssl", NotAfter: start.Add(-time.Hour)}}
+	})
+	onLoopback := func(f *Facts) {
+		f.ClientPorts, f.PublicPorts = []string{"amqp"}, []string{"amqp"}
+		standbyWith(func(f *Facts) { f.ClientPorts = []string{"amqp"} })(f)
 	}
 	guarded := func(f *Facts) { f.Link.Automatic = &api.Failover{Protected: true, AfterSeconds: 3} }
 	for name, c := range map[string]struct {
@@ -60,6 +72,8 @@ func TestTheStatedLossFollowsFromEvidence(t *testing.T) {
 		"a missing login backend":  {changes{current, ldap}, "0 1.1", "false The standby has no settings for the login backend ldap"},
 		"a missing listener":       {changes{current, mqtt}, "0 1.1", "false The standby has no settings for the listener mqtt"},
 		"no local users":           {changes{current, local}, "0 1.1", "false The standby has no settings for the login backend local"},
+		"a listener on loopback":   {changes{onLoopback}, "0 1.1", "false The standby has no settings for a listener amqp that other hosts"},
+		"an expired certificate":   {changes{expired}, "0 1.1", "false The standby would block or refuse clients: a certificate"},
 		"an alarm at the standby":  {changes{alarmed}, "0 1.1", "false The standby would block"},
 		"at a standby":             {changes{asStandby}, "0.3 0.3", "true If the primary is lost now"},
 		"with a witness":           {changes{asStandby, guarded}, "0 0.3", "true If the primary is lost now, this site takes over"},
@@ -89,10 +103,7 @@ func TestTheStatedLossFollowsFromEvidence(t *testing.T) {
 }
 
 func TestTheAnswerNamesWhatAManualFailoverLeavesOpen(t *testing.T) {
-	f := changed(healthy(), changes{asStandby, func(f *Facts) { f.HasWitness = true }})
-	account := f.fitness().Readiness
-	account.CompleteUntil = start.Add(-time.Second).UnixMilli()
-	f = changed(healthy(), changes{func(f *Facts) { f.Link.Readiness = map[string]wire.Readiness{"standby-s": account} }})
+	f := changed(healthy(), changes{standbyWith(func(f *Facts) { f.HasWitness = true })})
 	p := Protection(f, Survey{
 		Modes:            []api.VhostMode{{Vhost: "a", Mode: "sync", InForce: "sync"}},
 		SynchronousSince: func(string) map[string]time.Time { return map[string]time.Time{"a": start.Add(-time.Hour)} },

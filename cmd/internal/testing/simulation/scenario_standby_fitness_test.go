@@ -76,3 +76,20 @@ func TestBothSitesNameAListenerThatTheStandbyLacks(t *testing.T) {
 		))
 	})
 }
+
+func TestALoadBalancerWithoutAnActiveNodeStrandsNoSidecar(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		p := startWitnessedSites(w, 1)
+		balancer, err := w.Network.Host("balancer").Listen("tcp", amqpPort)
+		w.Must("listen", err)
+		w.Cleanup(func() { _ = balancer.Close() })
+		w.running.Go(func() {
+			for conn, err := balancer.Accept(); err == nil; conn, err = balancer.Accept() {
+				_ = conn.Close()
+			}
+		})
+		startBehindSidecar("app", []*Node{p.primary.contact(), {Name: "balancer"}}, true, false)
+		time.Sleep(faultDetection)
+		w.Must("ask for the protection", p.primary.contact().shows(protectionPath, true, "nothing is lost", sidecarDoubt))
+	})
+}
