@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"slices"
 	"time"
@@ -56,6 +57,7 @@ func (s *Service) serveSites(w http.ResponseWriter, r *http.Request, mayFence bo
 		return
 	}
 	if a.Site.Cluster != "" {
+		a.Site.Links = seenFrom(a.Site.Links, r.RemoteAddr)
 		if err := s.enter(r.Context(), a, mayFence); err != nil {
 			wire.WriteJSON(w, http.StatusServiceUnavailable, wire.Refusal{Reason: err.Error()})
 			return
@@ -64,6 +66,27 @@ func (s *Service) serveSites(w http.ResponseWriter, r *http.Request, mayFence bo
 	list, own := s.roster.Read().List, s.groups.Link(groups.System)
 	current := list.Primary == s.o.Dir.Identity().ClusterID && list.Generation == own.Generation
 	wire.WriteJSON(w, http.StatusOK, siteReport{List: list, Serves: current && s.acts(), Former: own.Source})
+}
+
+// seenFrom replaces loopback in a standby's link addresses by the host that has sent them. A single node with
+// the default settings knows no other address of its own, and the other sites could not follow it.
+func seenFrom(links []string, sender string) []string {
+	host, _, err := net.SplitHostPort(sender)
+	if err != nil || onLoopback(sender) {
+		return links
+	}
+	seen := slices.Clone(links)
+	for i, address := range links {
+		if _, port, _ := net.SplitHostPort(address); onLoopback(address) {
+			seen[i] = net.JoinHostPort(host, port)
+		}
+	}
+	return seen
+}
+
+func onLoopback(address string) bool {
+	host, _, _ := net.SplitHostPort(address)
+	return net.ParseIP(host).IsLoopback()
 }
 
 // enter records a standby's announcement.
@@ -171,7 +194,8 @@ func (s *Service) rosterTask() task.Task {
 // announce sends a standby's entry to its primary, unless the list has it.
 func (s *Service) announce(ctx context.Context, l *roster.List, site roster.Site) (err error) {
 	listed := l.Site(site.Cluster)
-	current := listed.Source == site.Source && listed.Name == site.Name && slices.Equal(listed.Links, site.Links)
+	sameLink := func(there, own string) bool { return there == own || seenFrom([]string{own}, there)[0] == there }
+	current := listed.Source == site.Source && listed.Name == site.Name && slices.EqualFunc(listed.Links, site.Links, sameLink)
 	if current && !l.Awaits(site.Cluster) {
 		return nil
 	}

@@ -112,7 +112,7 @@ func (l *List) Enter(s Site) bool {
 		if returned || old.Cluster == l.Primary || !s.replaces(old) {
 			continue
 		}
-		if old.Cluster == l.Successor && !s.excludes(old) { // it could return, and both would be promoted without force
+		if old.Cluster == l.Successor && !s.excludes(old) { // it may run elsewhere, and both would be promoted without force
 			continue
 		}
 		if !slices.Contains(s.Formers, old.Cluster) {
@@ -133,15 +133,24 @@ func (s *Site) replaces(old Site) bool {
 	if s.ReadOnly && !old.ReadOnly { // a token that may only read must not remove the successor
 		return false
 	}
-	sameName := s.Name != "" && s.Name == old.Name
-	pairedAnew := s.Paired && old.Paired && s.Source == old.Source
-	return sameName || pairedAnew || s.excludes(old)
+	otherName := s.Name != "" && old.Name != "" && s.Name != old.Name
+	return s.hasRoleOf(old) || s.rejoins(old) || (overlap(s.Links, old.Links) && !otherName)
 }
 
-// excludes reports whether old cannot run beside s, which has its data directories or its addresses.
+// excludes reports whether old cannot run beside s. An address alone proves nothing, because two sites can use
+// the same private ones.
 func (s *Site) excludes(old Site) bool {
-	rejoined := slices.Contains(s.Formers, old.Cluster) || overlap(s.Formers, old.Formers)
-	return rejoined || overlap(s.Links, old.Links)
+	return s.rejoins(old) || (s.hasRoleOf(old) && overlap(s.Links, old.Links))
+}
+
+// hasRoleOf reports whether the operator has given s the name of old, or its place in a pair.
+func (s *Site) hasRoleOf(old Site) bool {
+	return (s.Name != "" && s.Name == old.Name) || (s.Paired && old.Paired && s.Source == old.Source)
+}
+
+// rejoins reports whether s has taken over the data directories of old.
+func (s *Site) rejoins(old Site) bool {
+	return slices.Contains(s.Formers, old.Cluster) || overlap(s.Formers, old.Formers)
 }
 
 func overlap(a, b []string) bool {

@@ -37,14 +37,18 @@ func TestANewClusterReplacesOnlyThoseOfItsOwnSite(t *testing.T) {
 		{Site{Name: "slough"}, "abcx"}, // the successor may still run elsewhere
 		{Site{Name: "dublin"}, "abx"},
 		{Site{Name: "london"}, "abcx"},
-		{Site{Links: []string{"b1"}}, "axc"},
+		{Site{Links: []string{"b1"}}, "abcx"},
+		{Site{Name: "slough", Links: []string{"b1"}}, "axc"},
+		{Site{Paired: true, Links: []string{"b1"}}, "axc"},
+		{Site{Links: []string{"c1"}}, "abx"},
+		{Site{Name: "paris", Links: []string{"c1"}}, "abcx"},
 		{Site{Formers: []string{"b"}}, "axc"},
 		{Site{Formers: []string{"old"}}, "axc"},
 		{Site{Paired: true}, "abcx"},
 		{Site{Formers: []string{"b"}, ReadOnly: true}, "abcx"},
 	} {
 		c.site.Cluster = "x"
-		if got := clusters(listOf(b, Site{Cluster: "c", Name: "dublin"}, c.site)); got != c.want {
+		if got := clusters(listOf(b, Site{Cluster: "c", Name: "dublin", Links: []string{"c1"}}, c.site)); got != c.want {
 			t.Errorf("%+v: the sites are %s, want %s", c.site, got, c.want)
 		}
 	}
@@ -56,7 +60,7 @@ func TestANewClusterReplacesOnlyThoseOfItsOwnSite(t *testing.T) {
 
 func TestAReplacedStandbyAndItsReplacementAreNotBothPromoted(t *testing.T) {
 	b := Site{Cluster: "b", Name: "slough", Links: []string{"b1"}, Paired: true}
-	for _, x := range []Site{{Cluster: "x", Name: b.Name}, {Cluster: "x", Paired: true}} {
+	for _, x := range []Site{{Cluster: "x", Name: b.Name}, {Cluster: "x", Paired: true}, {Cluster: "x", Links: b.Links}} {
 		l := listOf(b, x)
 		if !listOf(b).MayPromote("b", "a") || l.MayPromote("x", "a") {
 			t.Errorf("%+v: the list is %+v", x, l)
