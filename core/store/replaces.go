@@ -66,7 +66,8 @@ func (g *Group) HasIntactStreams() bool {
 	if !v.done && !g.db.closed && !time.Now().Before(v.retryAt) {
 		left := verifiedStreamBytes
 		err := g.Files().Check(func(bytes int) error {
-			if left -= bytes; left < 0 {
+			left -= bytes
+			if left < 0 {
 				return errVerifiedEnough
 			}
 			return nil
