@@ -158,8 +158,25 @@ func (c *client) changeFailover(verb string, change api.FailoverChange) error {
 	case c.json || f == nil:
 		return c.result(f, "Automatic failover is off.")
 	}
+	if p := c.lastingGap(f); p != nil {
+		c.printProtection(p, f)
+		return nil
+	}
 	c.printFailover(f)
 	return nil
+}
+
+// lastingGap returns the protection if that has a gap although the standby would take over, or else nil. The nodes
+// need a moment to see the change.
+func (c *client) lastingGap(f *api.Failover) (p *api.Protection) {
+	const tries, pause = 20, 250 * time.Millisecond
+	for try := 0; f.Protected && try < tries; try++ {
+		if p = c.protection(); p == nil || p.Protected {
+			return nil
+		}
+		time.Sleep(pause)
+	}
+	return p
 }
 
 // printFailover prints whether the loss of the primary would lose anything, if failover is on.

@@ -272,6 +272,9 @@ func linkPlan() *cobra.Command {
 			protection := c.protection()
 			c.printProtection(protection, p.Failover)
 			printPlan(c, &p)
+			if protection != nil && p.Loss != nil && slices.ContainsFunc(protection.Vhosts, isUnbounded) {
+				fmt.Fprintln(c.out, "  That does not bound the loss in fragmented vhosts, whose older messages may be on their way between fragments.")
+			}
 			if protection == nil {
 				c.printConnections(p.Connections)
 			}
@@ -286,6 +289,8 @@ func linkPlan() *cobra.Command {
 			}))
 		}))
 }
+
+func isUnbounded(v api.VhostLoss) bool { return v.Fragmented && v.Loss == nil }
 
 func printPlan(c *client, p *api.LinkPlan) {
 	if p.Planned {

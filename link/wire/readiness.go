@@ -9,7 +9,7 @@ type Readiness struct {
 	CompleteUntil int64 `json:"complete_until,omitempty"`
 	// Hindrance says why the standby would refuse or block some clients, or is "".
 	Hindrance string `json:"hindrance,omitempty"`
-	// Entrances lists its listeners and login backends, separated by spaces, such as "amqps login:ldap".
+	// Entrances lists its listeners, login backends and largest message, separated by spaces: "amqps size:1024 login:ldap".
 	Entrances string `json:"entrances,omitempty"`
 	// AsksWitness is set if a promotion without force depends on the witness, although automatic failover is off.
 	AsksWitness bool `json:"asks_witness,omitempty"`

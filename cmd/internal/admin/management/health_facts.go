@@ -79,6 +79,7 @@ func (h *Health) facts() *health.Facts {
 	f.LoginProbes = h.o.Identities.Status().Probes
 	f.LocalLogins = slices.Contains(h.o.Config.AuthOrder(), "local")
 	f.ClientPorts, f.PublicPorts = clientPorts(h.o.Node.Listeners())
+	f.MessageBytesMax = h.o.Settings.Now().MaxMessageBytes
 	f.HasWitness = h.o.Config.Witness != ""
 	f.Rejoin = h.o.Rejoin.Status()
 	f.Link.RejoinRefusal = h.o.Rejoin.Refusal()

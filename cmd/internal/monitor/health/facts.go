@@ -69,10 +69,11 @@ type Facts struct {
 
 	BackupWasContinuous bool
 
-	ClientPorts []string // the settings of the listeners for messaging clients that are on
-	PublicPorts []string // those of ClientPorts that are not only on loopback
-	LocalLogins bool     // auth-backends includes the cluster's own users
-	HasWitness  bool     // the setting witness is set
+	ClientPorts     []string // the settings of the listeners for messaging clients that are on
+	PublicPorts     []string // those of ClientPorts that are not only on loopback
+	MessageBytesMax int64    // the setting max-message-bytes
+	LocalLogins     bool     // auth-backends includes the cluster's own users
+	HasWitness      bool     // the setting witness is set
 
 	ShortExpiries []core.ShortExpiry // without the queues that are known to have no consumer in another fragment
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -15,6 +16,8 @@ import (
 type Fitness struct {
 	// Incomplete says why the site could not serve all that it has replayed, or is "".
 	Incomplete string
+	// Alarmed is set if a node has a memory or disk alarm.
+	Alarmed bool
 	// Its Obstacle is Incomplete, or any other reason why a promotion could fail or lose old messages.
 	wire.Readiness
 }
@@ -26,6 +29,7 @@ func (f *Facts) fitness() Fitness {
 	x := Fitness{Incomplete: f.incomplete()}
 	x.Entrances = strings.Join(f.entrances(), " ")
 	x.AsksWitness = f.HasWitness && f.Link.Automatic == nil
+	x.Alarmed = f.anyFinding(shortages(f), api.ProblemMemory, api.ProblemDisk) != nil
 	hindrances := []string{api.ProblemMemory, api.ProblemDisk, api.ProblemLoginBackend}
 	if p := f.anyFinding(slices.Concat(shortages(f), silentBackends(f)), hindrances...); p != nil {
 		x.Hindrance = p.What
@@ -47,8 +51,16 @@ func (f *Facts) fitness() Fitness {
 	return x
 }
 
-// incomplete describes a group of which no answering voter has a usable replica, or returns "".
-func (c *Cluster) incomplete() string {
+// incomplete says why this site may lack messages of any age, or returns "".
+func (f *Facts) incomplete() string {
+	if f.Link.PassedOver { // it is up to date only with a primary that no longer serves
+		return "the primary has handed over to another standby, and this one has none of that site's messages"
+	}
+	return f.unusableGroup()
+}
+
+// unusableGroup describes a group of which no answering voter has a usable replica, or returns "".
+func (c *Cluster) unusableGroup() string {
 	unusable := map[uint64][]api.IncompleteReplica{c.Self: c.Unusable}
 	for _, m := range c.answering() {
 		unusable[m.ID] = slices.Concat(m.Report.Unusable, m.Report.IncompleteReplicas) // an older release sends only the latter
@@ -99,10 +111,11 @@ func (f *Facts) certificateExpired() bool {
 	})
 }
 
-// These mark a login backend among the entrances, and a listener that other hosts can reach.
+// These mark a login backend among the entrances, a listener that other hosts can reach, and the largest message.
 const (
 	loginPrefix  = "login:"
 	publicPrefix = "public:"
+	sizePrefix   = "size:"
 )
 
 // entrances returns the listeners and login backends of this node, as wire.Readiness names them.
@@ -110,6 +123,9 @@ func (f *Facts) entrances() []string {
 	names := slices.Clone(f.ClientPorts)
 	for _, setting := range f.PublicPorts {
 		names = append(names, publicPrefix+setting)
+	}
+	if f.MessageBytesMax > 0 {
+		names = append(names, fmt.Sprint(sizePrefix, f.MessageBytesMax))
 	}
 	if f.LocalLogins {
 		names = append(names, loginPrefix+"local")
@@ -132,6 +148,10 @@ func (f *Facts) missingEntrances(standby Account) string {
 		setting, public := strings.CutPrefix(name, publicPrefix)
 		switch has := strings.Fields(standby.Entrances); {
 		case !standby.usable() || slices.Contains(has, name):
+		case strings.HasPrefix(name, sizePrefix):
+			if largestMessage(has) < largestMessage(needed) {
+				missing = append(missing, "messages as large as the primary's max-message-bytes")
+			}
 		case public && slices.Contains(has, setting):
 			missing = append(missing, "a listener "+setting+" that other hosts can reach")
 		case public: // the listener itself is named
@@ -145,6 +165,15 @@ func (f *Facts) missingEntrances(standby Account) string {
 		return ""
 	}
 	return list(missing)
+}
+
+func largestMessage(entrances []string) (bytes int64) {
+	for _, name := range entrances {
+		if number, ok := strings.CutPrefix(name, sizePrefix); ok {
+			bytes, _ = strconv.ParseInt(number, 10, 64) // a malformed size allows no message
+		}
+	}
+	return bytes
 }
 
 // halt returns the finding that replication has halted, or nil. Only a group's leader notices that.
@@ -180,7 +209,7 @@ func unfitStandbys(f *Facts) []api.Problem {
 			return []api.Problem{{
 				ID: api.ProblemStandbyUnfit, Severity: api.Warning, About: r.Name, What: "The standby could not serve all clients",
 				Why:    sentence(r.Name + " has no settings for " + missing),
-				Remedy: "Give the nodes of both sites the same listeners and login backends, and restart them.",
+				Remedy: "Give the nodes of both sites the same listeners, login backends and limits, and restart them.",
 			}}
 		}
 		if a.Obstacle != "" {

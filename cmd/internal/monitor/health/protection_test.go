@@ -50,6 +50,12 @@ func TestTheStatedLossFollowsFromEvidence(t *testing.T) {
 	expired := standbyWith(func(f *Facts) {
 		f.Certificates = []api.Expiring{{Listener: "amqp/ssl", NotAfter: start.Add(-time.Hour)}}
 	})
+	limits := func(primary, standby int64) func(*Facts) {
+		return func(f *Facts) {
+			f.MessageBytesMax = primary
+			standbyWith(func(f *Facts) { f.MessageBytesMax = standby })(f)
+		}
+	}
 	onLoopback := func(f *Facts) {
 		f.ClientPorts, f.PublicPorts = []string{"amqp"}, []string{"amqp"}
 		standbyWith(func(f *Facts) { f.ClientPorts = []string{"amqp"} })(f)
@@ -74,9 +80,12 @@ func TestTheStatedLossFollowsFromEvidence(t *testing.T) {
 		"no local users":           {changes{current, local}, "0 1.1", "false The standby has no settings for the login backend local"},
 		"a listener on loopback":   {changes{onLoopback}, "0 1.1", "false The standby has no settings for a listener amqp that other hosts"},
 		"an expired certificate":   {changes{expired}, "0 1.1", "false The standby would block or refuse clients: a certificate"},
+		"a lower limit":            {changes{limits(2, 1)}, "0 1.1", "false The standby has no settings for messages as large"},
+		"a higher limit":           {changes{limits(1, 2)}, "0 1.1", "true"},
 		"an alarm at the standby":  {changes{alarmed}, "0 1.1", "false The standby would block"},
 		"at a standby":             {changes{asStandby}, "0.3 0.3", "true If the primary is lost now"},
 		"with a witness":           {changes{asStandby, guarded}, "0 0.3", "true If the primary is lost now, this site takes over"},
+		"passed over":              {changes{asStandby, func(f *Facts) { f.Link.PassedOver = true }}, "? ?", "false The standby could not take over: the primary has"},
 		"one intact replica":       {changes{asStandby, guarded, damagedAt(2)}, "0 0.3", "true"},
 		"no intact replica":        {changes{asStandby, guarded, damagedAt(2, 3)}, "? ?", "false The standby could not take over"},
 		"the intact one is absent": {changes{asStandby, damagedAt(2), dead(3)}, "? ?", "false The standby could not take over"},

@@ -2,6 +2,7 @@ package failover
 
 import (
 	"slices"
+	"time"
 
 	"github.com/understudy-mq/understudy/core/entry"
 )
@@ -147,11 +148,16 @@ func torn(s *Site, top entry.Guard) bool {
 	return slices.ContainsFunc(s.Guards, func(g entry.Guard) bool { return g.Number == top.Number && g != top })
 }
 
+// alarmedAfter is the shortest time for which a standby with an alarm waits for its primary.
+const alarmedAfter = time.Minute
+
 func decideStandby(s *Site, n *Node, now Time) Action {
 	r, st, top := n.Known, s.State, s.top()
 	set := st.Settings
 	expired := now-max(n.Granted, n.Leads) >= set.Timeout() // every lease that this site granted has ended
 	silent := expired && now-n.Changed >= set.Timeout()
+	// Otherwise a restart of the primary would move all publishers to a site that blocks them.
+	awaitsReturn := s.Alarmed && now-max(n.Granted, n.Changed) < alarmedAfter
 	switch {
 	case s.owns(st.Seen) && expired: // rule Finish: the witness names this standby as active
 		return Action{Kind: PromoteSelf, Record: st.Seen}
@@ -170,7 +176,7 @@ func decideStandby(s *Site, n *Node, now Time) Action {
 		return write(s, n, r.Generation+1, entry.Guard{})
 	case st.Bid != 0:
 		return Action{}
-	case silent && n.reaches(s, now) && obstacle(s, r) == "":
+	case silent && !awaitsReturn && n.reaches(s, now) && obstacle(s, r) == "":
 		return save(s, func(st *State) {
 			st.Bid = r.Seq
 			st.Seen = r

@@ -2,13 +2,16 @@ package standby
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover/driver"
 	"github.com/understudy-mq/understudy/cmd/internal/site/witness"
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/link"
 )
 
 func (s *Site) newFailover() *driver.Driver {
@@ -17,9 +20,21 @@ func (s *Site) newFailover() *driver.Driver {
 		Witness:   WitnessOptions(s.o.Host, &s.cfg),
 		Founding:  s.o.Founding,
 		Damaged:   func() bool { return s.health.Fitness().Incomplete != "" },
+		Alarmed:   s.hasOwnAlarm,
 		Successor: func() string { return s.successor().cluster },
 		LevelHeld: func() string { return s.o.Levels.Status().HeldBy }, Logger: s.log,
 		Audit: func(event, text string) { s.o.Audit.Keep(audit.Event{Event: event, Text: text}) },
+	})
+}
+
+// hasOwnAlarm reports whether this standby has an alarm, unless its primary had one at the last contact. A backlog
+// raises both, and only consumers can end them.
+func (s *Site) hasOwnAlarm() bool {
+	if !s.health.Fitness().Alarmed || s.follow == nil {
+		return false
+	}
+	return !slices.ContainsFunc(s.follow.Sources(), func(n link.SourceNode) bool {
+		return n.Alert != nil && (n.Alert.ID == api.ProblemMemory || n.Alert.ID == api.ProblemDisk)
 	})
 }
 
@@ -43,10 +58,11 @@ func (c standbyCluster) Serves() error {
 	return nil
 }
 
-// FailoverMetrics returns the metrics of automatic failover, or nil while it is off.
+// FailoverMetrics returns the metrics of automatic failover, or nil while it is off. A standby has none while
+// another one would take over, because they would raise the alert for an unprotected pair.
 func (s *Site) FailoverMetrics() *telemetry.Failover {
 	f := s.failover.Status()
-	if f == nil {
+	if f == nil || (s.OneOfSeveral() && f.Standby != "" && f.Standby != s.o.Node.ClusterID()) {
 		return nil
 	}
 	counts := s.failover.Counts()

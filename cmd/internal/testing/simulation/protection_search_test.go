@@ -17,6 +17,8 @@ const (
 	// The times of detection that docs/standby.md states. Damage must first be found by a check of the files.
 	faultDetection  = 20 * time.Second
 	damageDetection = time.Minute
+
+	sidecarsFirstReport = 6 * time.Second
 )
 
 // modeDefinitions are the values of the cluster's mode, and of the vhosts' policies.
@@ -149,6 +151,7 @@ func (x *insured) wantProtected() {
 		}
 		return nil
 	}
+	time.Sleep(sidecarsFirstReport) // until then, a sidecar rightly counts as unverified
 	x.Await("the deployment is protected", check)
 	for range 5 {
 		time.Sleep(Between(x.random, 0, 2*time.Second))

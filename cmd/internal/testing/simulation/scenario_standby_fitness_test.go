@@ -3,6 +3,7 @@ package simulation
 import (
 	"errors"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -91,5 +92,36 @@ func TestALoadBalancerWithoutAnActiveNodeStrandsNoSidecar(t *testing.T) {
 		startBehindSidecar("app", []*Node{p.primary.contact(), {Name: "balancer"}}, true, false)
 		time.Sleep(faultDetection)
 		w.Must("ask for the protection", p.primary.contact().shows(protectionPath, true, "nothing is lost", sidecarDoubt))
+	})
+}
+
+func TestAStandbyThatWouldNotTakeOverRaisesNoAlert(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		sites := w.AddNamedSites(1, 1, 1)
+		linkedSites{World: w}.withMemoryStore()
+		w.StartSites()
+		sites[0].contact().awaitSubmit(http.MethodPost, failoverPath+"enable", "{}")
+		time.Sleep(faultDetection)
+		for i, s := range sites {
+			_, metrics, err := s.contact().getText("/metrics")
+			w.Must("read the metrics", err)
+			if strings.Contains(metrics, "understudy_link_protected 0") || (i == 0 && !strings.Contains(metrics, "understudy_link_protected 1")) {
+				w.Errorf("site %s does not show that the deployment is protected", s.Name)
+			}
+		}
+	})
+}
+
+func TestAStandbyWithAnAlarmWaitsLongerForItsPrimary(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		p := startWitnessedSites(w, 1)
+		standby := p.standby.contact()
+		standby.shortage.Store(&shortage{resource: "disk", until: w.elapsed() + 2*time.Minute})
+		p.primary.contact().awaitText(protectionPath, "would block or refuse clients")
+		p.primary.killNodes()
+		p.staysStandby(50 * time.Second)
+		began := time.Now()
+		w.Await("the standby serves", standby.admitsClient)
+		w.wantWithin("the failover after that", time.Since(began), 15*time.Second)
 	})
 }

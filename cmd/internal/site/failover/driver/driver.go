@@ -51,6 +51,8 @@ type Options struct {
 	Successor func() string
 	// Damaged returns failover.Site.Damaged. It is called only at a standby, and may be nil.
 	Damaged func() bool
+	// Alarmed is the same for failover.Site.Alarmed.
+	Alarmed func() bool
 	// LevelHeld returns what keeps the cluster at its present feature level.
 	LevelHeld func() string
 	Audit     func(event, text string)
@@ -233,6 +235,7 @@ func (d *Driver) refresh() failover.Site {
 	s.Fenced = true
 	s.Diverged = false
 	s.Damaged = s.Standby && d.o.Damaged != nil && d.o.Damaged()
+	s.Alarmed = s.Standby && d.o.Alarmed != nil && d.o.Alarmed()
 	ids, current := set.Listed() // read after the system group's guard, to include every group that is older
 	if s.Standby && !current {
 		ids = append(slices.Clip(ids), uint64(len(ids))) // the list may be outdated, so assume one more group without a guard
