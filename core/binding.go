@@ -25,6 +25,8 @@ type binding struct {
 	identity string // the row's key
 	source   *exchange
 
+	changedAt uint64 // see Machine.basisFloor
+
 	// queue or exchange is the destination.
 	//
 	// Invariant: exactly one of the two is set.

@@ -16,7 +16,8 @@ import (
 
 // EffectAdvanced answers an entry.Advance, whose Progress is in Record. Loc has the entry's index, and Tag
 // the number of the session's last effect after that entry. Active is set if the whole submit is applied, and
-// the node may answer requests without the log.
+// the node may answer requests without the log. In a group that waits for a standby, a leased session gets a
+// Count of 1 instead: the node may then answer the requests that depend on nothing that the standby lacks.
 const EffectAdvanced EffectKind = 131
 
 // NoNode is the result of Machine.Occupant for an exact session without a connection.
@@ -333,6 +334,7 @@ func (h *channel) ignoresRefusal(kind entry.Kind) bool {
 }
 
 // answersEarly reports whether the node of an exact session may answer its requests without the log.
-func (m *Machine) answersEarly(s *session) bool {
-	return !s.Failed && len(s.vhost.deferred) == 0 && !m.waitsForStandby()
-}
+func (m *Machine) answersEarly(s *session) bool { return s.upToDate() && !m.waitsForStandby() }
+
+// upToDate reports whether all of the session's commands in the log are applied, and none has failed it.
+func (s *session) upToDate() bool { return !s.Failed && len(s.vhost.deferred) == 0 }

@@ -260,6 +260,9 @@ func (m *Machine) sealTranscripts() {
 			if s.leased() {
 				e.Messages = m.header.Topology
 			}
+			if !e.Active && s.leased() && s.upToDate() {
+				e.Count = 1
+			}
 		}
 		e.Exact = true
 		if e.Node != 0 && m.fx.collects(e.Node) {

@@ -111,6 +111,7 @@ func (m *Machine) settleRows() {
 		m.changed(o)
 		switch x := o.(type) {
 		case *queue:
+			x.changedAt = m.index
 			if !x.plain || x.Used != 0 || x.timer.place != 0 || x.notes.Len() > 0 || x.Behind || x.scans != nil {
 				m.schedule(x)
 			}
@@ -137,6 +138,10 @@ func (m *Machine) settleRows() {
 			m.schedule(x)
 		case *streamState:
 			m.schedule(x)
+		case *exchange:
+			x.changedAt = m.index
+		case *binding:
+			x.changedAt = m.index
 		}
 	}
 	clear(m.touched)

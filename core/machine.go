@@ -74,6 +74,11 @@ type Machine struct {
 	// Invariant: equal to a count over all rows, ready messages and deliveries.
 	live liveness
 
+	// basisFloor is the least Preview.Basis. Queues, exchanges and bindings have the last entry that
+	// touched them in changedAt, which is 0 after a load. So the floor is at least the first entry since
+	// the load, and 0 before that. No command reads these indexes, which differ between replicas.
+	basisFloor uint64
+
 	work   Work
 	counts SessionCounts
 
@@ -263,6 +268,9 @@ func (m *Machine) failed(index uint64, err error) error {
 // run applies the batches of an entry.
 func (m *Machine) run(index uint64, data []byte, r entry.Reader, fx *Effects) (err error) {
 	m.index = index
+	if m.basisFloor == 0 {
+		m.raiseBasis()
+	}
 	m.data = data
 	m.fx = fx
 	m.dueLeft = m.bounds.dues

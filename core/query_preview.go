@@ -11,6 +11,9 @@ type PreviewRequest struct {
 	Session        uint64 // may be provisional
 	Commands       []byte // encoded; at most PreviewBytes
 	Now            int64  // cluster time, in Unix ms
+	// ChecksBasis says that the caller compares Preview.Basis with the standby's position. An older node
+	// does not, and would pass on an answer that a failover takes back.
+	ChecksBasis bool
 }
 
 // PreviewBytes bounds the work of a preview: the size of its commands, together with that of the
@@ -26,6 +29,9 @@ type Preview struct {
 	OK bool
 	// Counts has the messages and consumers for the reply to each QueueDeclare, in order.
 	Counts [][2]uint32
+	// Basis is 0 unless the group's replies wait for a standby. It is then an entry since which the
+	// answer has not changed, so a standby that has this entry would give the same answer.
+	Basis uint64
 }
 
 // Preview evaluates commands without applying them. It does not examine their channels, which the
@@ -33,7 +39,11 @@ type Preview struct {
 // through the log.
 func (m *Machine) Preview(q PreviewRequest) (p Preview) {
 	v := m.vhost[q.Vhost]
-	p.Supported = v != nil && v.ID == q.VhostID && m.has(feature.Preview) && !v.fragmented() && !m.waitsForStandby()
+	waits := m.waitsForStandby()
+	p.Supported = v != nil && v.ID == q.VhostID && m.has(feature.Preview) && !v.fragmented() && (!waits || q.ChecksBasis)
+	if waits && m.basisFloor == 0 { // a machine that was just loaded does not know how new its state is
+		return p
+	}
 	serves := m.link.Role != RoleStandby && !m.link.Fence.Holds()
 	if !p.Supported || !serves || v.suspended() || len(v.deferred) > 0 {
 		return p
@@ -44,7 +54,7 @@ func (m *Machine) Preview(q PreviewRequest) (p Preview) {
 	if s := m.session[q.Session]; !entry.IsProvisional(q.Session) && (s == nil || s.vhost != v || s.Failed) {
 		return p
 	}
-	x := previewing{m: m, room: PreviewBytes - len(q.Commands)}
+	x := previewing{m: m, room: PreviewBytes - len(q.Commands), basis: m.basisFloor}
 	x.session = &session{vhost: v, sessionRow: sessionRow{ID: q.Session}}
 	for rest := q.Commands; len(rest) > 0; {
 		cmd, next, err := entry.Next(rest)
@@ -55,8 +65,15 @@ func (m *Machine) Preview(q PreviewRequest) (p Preview) {
 	}
 	p.OK = true
 	p.Counts = x.counts
+	if waits {
+		p.Basis = x.basis
+	}
 	return p
 }
+
+// raiseBasis makes every later Preview depend on the current entry. It is for a rare change that can alter
+// an answer without touching the queue, exchange or binding that the command names.
+func (m *Machine) raiseBasis() { m.basisFloor = m.index }
 
 // previewing is a Preview in progress, on a stand-in for the client's channel.
 type previewing struct {
@@ -64,7 +81,11 @@ type previewing struct {
 	m      *Machine
 	room   int // the bytes that may still be compared
 	counts [][2]uint32
+	basis  uint64
 }
+
+// dependsOn records that the answer has read an object that an entry has changed.
+func (p *previewing) dependsOn(index uint64) { p.basis = max(p.basis, index) }
 
 func (p *previewing) changesNothing(cmd entry.Command) bool {
 	v := p.session.vhost
@@ -83,7 +104,11 @@ func (p *previewing) changesNothing(cmd entry.Command) bool {
 		return p.declared(x)
 	case *entry.ExchangeDeclare:
 		old := v.exchange[x.Name]
-		return old != nil && x.Name != "" && (x.Passive || (p.fits(old.Arguments) && accepted(v.checkExchangeDeclare(x, old))))
+		if old == nil || x.Name == "" {
+			return false
+		}
+		p.dependsOn(old.changedAt)
+		return x.Passive || (p.fits(old.Arguments) && accepted(v.checkExchangeDeclare(x, old)))
 	case *entry.QueueBind:
 		b := p.stored(&x.Binding, true)
 		return b != nil && p.admitted(b.queue)
@@ -103,10 +128,15 @@ func (p *previewing) fits(arguments []byte) bool {
 
 // usable returns a queue if the session may use it, and if that would not renew its expiry.
 func (p *previewing) usable(name string) *queue {
-	if q, code, _ := p.find(name); code == CodeOK && q.set.expires == none && q.Used == 0 && !isReplies(name) {
-		return q
+	q, code, _ := p.find(name)
+	if code != CodeOK || q.set.expires != none || q.Used != 0 || isReplies(name) {
+		return nil
 	}
-	return nil
+	p.dependsOn(q.changedAt)
+	if q.stream != nil { // a stream's messages change another row
+		p.dependsOn(p.m.index)
+	}
+	return q
 }
 
 // admitted reports whether admitUser would accept the session and change nothing.
@@ -128,5 +158,9 @@ func (p *previewing) stored(x *entry.Binding, toQueue bool) *binding {
 	if code != CodeOK || Builtin(x.Source).Reports != 0 {
 		return nil
 	}
-	return p.session.vhost.binding[b.identity]
+	old := p.session.vhost.binding[b.identity]
+	if old != nil { // a standby with the binding has both of its ends
+		p.dependsOn(old.changedAt)
+	}
+	return old
 }

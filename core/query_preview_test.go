@@ -92,6 +92,72 @@ func TestACommandWithAPreviewChangesNothingAndHasThatReply(t *testing.T) {
 	}
 }
 
+// basisRequest returns a request of a node that compares the basis with its standby's position.
+func basisRequest(d *coretest.Driver, cmd entry.Command) core.PreviewRequest {
+	return core.PreviewRequest{
+		Vhost: "/", VhostID: d.Machine.Vhosts()[0].ID, Session: new(entry.AttachEarly).ProvisionalID(),
+		Commands: entry.Append(nil, cmd), Now: d.Stamp, ChecksBasis: true,
+	}
+}
+
+func TestAQueueHasHadItsCountsSinceTheBasisOfItsPreview(t *testing.T) {
+	compared := 0
+	for seed := range uint64(3) {
+		x := newStorm(t, seed)
+		x.storm(0)
+		for range 300 {
+			x.d.Control(&entry.LinkGate{Cluster: x.d.Machine.ClusterID(), Standby: "west", State: entry.GateUp})
+			index := x.d.Index
+			counts := map[string][2]uint32{}
+			for _, q := range coretest.Queues(x.d.Machine, "/") {
+				counts[q.Name] = [2]uint32{uint32(q.Ready), uint32(q.Consumers)}
+			}
+			x.step()
+			for _, q := range coretest.Queues(x.d.Machine, "/") {
+				p := x.d.Machine.Preview(basisRequest(x.d, &entry.QueueDeclare{Name: q.Name, Passive: true}))
+				if !p.OK || p.Basis == 0 || p.Basis > index {
+					continue
+				}
+				compared++
+				if before, existed := counts[q.Name]; !existed || before != p.Counts[0] {
+					t.Fatalf("seed %d: %s has the preview %v, but had %v at entry %d", seed, q.Name, p, before, index)
+				}
+			}
+		}
+	}
+	if compared < 100 {
+		t.Errorf("only %d previews had an old basis", compared)
+	}
+}
+
+func TestTheBasisIncludesChangesThatTouchNoObjectOfTheCommand(t *testing.T) {
+	d := coretest.New(t)
+	ref := entry.Ref{Session: 1, Epoch: 1, Channel: 1}
+	bind := &entry.QueueBind{Binding: entry.Binding{Ref: ref, Source: "amq.direct", Destination: "q"}}
+	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
+	d.Control(&entry.LinkGate{Standby: "west", State: entry.GateUp})
+	d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref}, &entry.QueueDeclare{Ref: ref, Name: "q"}, bind)
+	want := func(what string, basis uint64) {
+		t.Helper()
+		if p := d.Machine.Preview(basisRequest(d, bind)); !p.OK || p.Basis != basis {
+			t.Errorf("after %s the preview is %+v, want the basis %d", what, p, basis)
+		}
+	}
+	bound := d.Index
+	d.Batch(1, &entry.Publish{Ref: ref, Record: coretest.Record("", "q", nil, "body")})
+	want("a publish", bound)
+	d.Batch(1, &entry.Bar{Ref: ref, Reports: 1}, &entry.Get{Ref: ref, Queue: "q"})
+	want("the get of a user who may not read reports", d.Index)
+	d.Control(&entry.VhostCreate{ID: "v1", Name: "/", QueueType: "quorum"})
+	want("a new default queue type", d.Index)
+
+	older := basisRequest(d, bind)
+	older.ChecksBasis = false
+	if p := d.Machine.Preview(older); p.Supported || p.OK {
+		t.Errorf("a node that ignores the basis gets %+v", p)
+	}
+}
+
 func TestAProvisionalIDAddressesOnlyTheSessionThatItsBatchHasAttached(t *testing.T) {
 	d := started(t)
 	attach := func(request uint64, vhost string) *entry.AttachEarly {

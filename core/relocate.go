@@ -55,6 +55,7 @@ func (v *vhost) claimsName(holder *vhost) bool {
 
 // assignName selects the copy of a vhost that its name resolves to.
 func (m *Machine) assignName(name string) {
+	m.raiseBasis() // the name may get another copy, or another default queue type
 	delete(m.vhost, name)
 	for _, v := range m.vhosts {
 		if v.Name == name && v.claimsName(m.vhost[name]) {

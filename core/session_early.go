@@ -74,7 +74,8 @@ const (
 	HoldsPlace
 	// HoldsMessages means that a channel may have consumers, deliveries or a transaction.
 	HoldsMessages
-	// HoldsReplies means that replies wait for a standby, so that none may be early.
+	// HoldsReplies means that replies wait for a standby, so that one may be early only if
+	// the standby has all that it depends on.
 	HoldsReplies
 )
 

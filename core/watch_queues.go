@@ -99,6 +99,7 @@ func (m *Machine) setReportAccess(q *queue, to reportAccess) {
 		q.vhost.indexReportQueue(q, to.Holds != 0)
 	}
 	q.reportAccess = to
+	m.raiseBasis() // the preview of a binding reads this, and must not depend on the queue's traffic
 	m.touch(q)
 }
 
