@@ -216,6 +216,7 @@ func (s *Session) answerEarly() bool {
 	g.mu.Lock()
 	id := s.id
 	uses := s.usesAfter(steps)
+	settled := e.passed >= e.needed
 	g.mu.Unlock()
 	if uses == nil || s.err != nil || s.hasLimits() || e.full() {
 		return false
@@ -225,6 +226,10 @@ func (s *Session) answerEarly() bool {
 		if preview = s.preview(id, e.asked); !preview.OK {
 			return false
 		}
+	}
+	// The reply to a reopened channel would release an awaited close before the standby has its publishes.
+	if waits, safe := g.survivesFailover(&preview); !safe || (waits && !settled) {
+		return false
 	}
 	// The records must exist before the client can act on the replies.
 	e.mu.Lock()
@@ -248,7 +253,20 @@ func (s *Session) answerEarly() bool {
 }
 
 func (s *Session) preview(id uint64, commands []byte) core.Preview {
-	return s.early.previewer.Preview(core.PreviewRequest{Vhost: s.vhost, VhostID: s.home.ID, Session: id, Commands: commands})
+	return s.early.previewer.Preview(s.previewRequest(id, commands))
+}
+
+func (s *Session) previewRequest(id uint64, commands []byte) core.PreviewRequest {
+	return core.PreviewRequest{Vhost: s.vhost, VhostID: s.home.ID, Session: id, Commands: commands, ChecksBasis: true}
+}
+
+// survivesFailover reports whether the group's replies wait for a standby, and whether an early answer is safe.
+// Without this check, a client could rely on a queue or a count that the promoted standby lacks. The preview is
+// empty for a step that reads nothing. No lock may be held.
+func (g *group) survivesFailover(preview *core.Preview) (waits, safe bool) {
+	waits, has := g.o.StandbyHas(g.id, preview.Basis)
+	waits = waits || preview.Basis != 0 // the replica can be ahead of this node's gate
+	return waits, has || !waits
 }
 
 // hasLimits reports whether other nodes count the connections or channels of the session's user.
@@ -329,6 +347,11 @@ func (s *Session) earlyReply(step earlyStep, preview *core.Preview) Event {
 	return reply
 }
 
+// IsEarlyBarrier reports whether an event is the reply to a barrier that only permits early answers.
+func IsEarlyBarrier(e *Event) bool {
+	return e.Command == entry.KindBarrier && e.Kind == core.EffectReply && e.Request != drainBarrier
+}
+
 // observe follows a session's replies and refusals from the log. It reports whether the event is a
 // barrier's, which the endpoint must not get. g.mu is held.
 func (g *group) observe(s *Session, event *Event) (barrier bool) {
@@ -344,7 +367,6 @@ func (g *group) observe(s *Session, event *Event) (barrier bool) {
 	case event.Command == entry.KindBarrier:
 		e.passed = event.Request
 		e.holdings = core.Holdings(event.Count)
-		e.off = e.off || e.holdings == core.HoldsReplies
 		g.releaseCloses(s, func(c awaitedClose) bool { return c.barrier <= e.passed })
 		e.progress.Wake()
 		return true

@@ -30,7 +30,8 @@ func (g *group) attachEarly(cmd *entry.AttachOwned, s *Session) bool {
 	if !preview.Supported {
 		s.early = nil
 	}
-	if !preview.OK || s.hasLimits() {
+	// An ordinary attach waits for no standby. After an early one, closeEarly would wait for a held barrier.
+	if !preview.OK || preview.Basis != 0 || s.hasLimits() {
 		return false
 	}
 	request, try, err := g.attempt(s)

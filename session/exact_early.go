@@ -90,13 +90,16 @@ func (x *Exact) answer(step earlyStep) bool {
 	}
 	var preview core.Preview
 	if step.reads {
-		request := core.PreviewRequest{Vhost: s.vhost, VhostID: s.home.ID, Session: s.id, Commands: entry.Append(x.bar, step.cmd)}
+		request := s.previewRequest(s.id, entry.Append(x.bar, step.cmd))
 		if len(request.Commands) > core.PreviewBytes {
 			return false
 		}
 		if preview = previewer.Preview(request); !preview.OK {
 			return false
 		}
+	}
+	if _, safe := s.group.survivesFailover(&preview); !safe {
+		return false
 	}
 	x.reply = new(s.earlyReply(step, &preview))
 	return true

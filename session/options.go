@@ -68,6 +68,9 @@ type Options struct {
 	// Withheld returns a session's deliveries that are waiting for a standby, on the channels for
 	// which on returns true. Each delivery is returned once. May be nil. Safe from any goroutine.
 	Withheld func(group, session uint64, on func(channel uint16) bool) []Delivery
+	// StandbyHas reports whether a group's replies wait for a standby, and if so, whether an early answer
+	// with that core.Preview.Basis is safe. May be nil. Safe from any goroutine.
+	StandbyHas func(group, basis uint64) (waits, has bool)
 	// Access has the users' permissions. nil allows everything, for tests.
 	Access *auth.Registry
 	// IsTopic reports whether an exchange is a topic exchange or is unknown on this node; nil means
@@ -157,6 +160,9 @@ func (o *Options) ensureDefaults() {
 	if o.Admit == nil {
 		o.Admit = func(context.Context) error { return nil }
 	}
+	if o.StandbyHas == nil {
+		o.StandbyHas = func(uint64, uint64) (waits, has bool) { return false, false }
+	}
 	if o.FindPolicy == nil {
 		o.FindPolicy = func(vhost, user, name string) (core.SessionPolicy, error) {
 			if o.Policy == nil {
@@ -175,6 +181,8 @@ type Hooks struct {
 	Withheld  func(group, session uint64, on func(channel uint16) bool) []Delivery
 	Pull      func(cmd entry.Command, v core.Fragment, group uint64)
 	Fragments Fragments
+
+	StandbyHas func(group, basis uint64) (waits, has bool)
 }
 
 // SetHooks replaces the Broker's Options that have the same names as the fields of Hooks. It must
@@ -183,6 +191,7 @@ func (b *Broker) SetHooks(h Hooks) {
 	b.o.Admit = h.Admit
 	b.o.Enter = h.Enter
 	b.o.Withheld = h.Withheld
+	b.o.StandbyHas = h.StandbyHas
 	b.o.Pull = h.Pull
 	b.o.Fragments = h.Fragments
 	b.o.ensureDefaults()

@@ -221,7 +221,7 @@ func (x *exactOutput) advanced(e *session.Event) {
 	x.Stored = p.stored()
 	x.memo.gated = !e.Active
 	x.memo.topology = uint64(e.Messages)
-	x.input.set(x.Stored, e.Tag, e.Active)
+	x.input.set(x.Stored, e.Tag, e.Active || e.Count == 1)
 	if len(x.unreplicated) == unreplicatedSamples { // every second sample is enough
 		for i := range unreplicatedSamples / 2 {
 			x.unreplicated[i] = x.unreplicated[2*i+1]

@@ -165,10 +165,14 @@ func (g *group) replacement(now time.Time) string {
 
 // present reports whether a standby has reported its position recently.
 func (x *Gate) present(name string, now time.Time) bool {
+	return x.heardAfter(name, now.Add(-silentAfter))
+}
+
+func (x *Gate) heardAfter(name string, since time.Time) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	s := x.standbys[name]
-	return s != nil && now.Sub(s.heard) < silentAfter
+	return s != nil && s.heard.After(since)
 }
 
 // Slow returns a new map of the vhosts whose publishers must be blocked, with the reasons. These

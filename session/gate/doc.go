@@ -9,6 +9,7 @@
 // the standby's position. Await does the same for any other direct read of messages.
 //
 // The effects of an exact session all wait in mode sync, and never overtake each other.
+// An early answer has no effect to hold, so its session asks StandbyHas first.
 //
 // In mode bounded, confirms and replies wait only while the replication lag exceeds the policy's
 // limit, until it is down to half of that. Consumers do not wait. Slow lists the vhosts whose

@@ -129,6 +129,9 @@ func isDelivery(e *core.Effect) bool {
 // count updates a session's counters when an effect starts (n is 1) or stops (n is -1) waiting for
 // the standby.
 func (b *heldEffects) count(e *core.Effect, n int) {
+	if session.IsEarlyBarrier(e) { // the reply to a drain would otherwise wait behind it for an absent standby
+		return
+	}
 	b.channels[e.Channel] += n
 	switch e.Kind {
 	case core.EffectConfirmed, core.EffectNacked, core.EffectReturned, core.EffectPublished:
@@ -150,7 +153,7 @@ func (g *group) hold(e *core.Effect, vhost string, at position) {
 		b = &heldEffects{vhost: vhost, channels: map[uint16]int{}}
 		g.held[e.Session] = b
 	}
-	if b.merge(e, at) {
+	if b.merge(e, at) || b.replaceBarrier(e, at) {
 		return
 	}
 	x := item{at: at, effect: *e}
@@ -159,6 +162,17 @@ func (g *group) hold(e *core.Effect, vhost string, at position) {
 	}
 	b.items = append(b.items, x)
 	b.count(e, 1)
+}
+
+// replaceBarrier lets a barrier replace one that directly precedes it, if many effects wait. Barriers
+// would otherwise bring a client to surplusMax although it waits for each of its replies.
+func (b *heldEffects) replaceBarrier(e *core.Effect, at position) bool {
+	n := len(b.items)
+	if n <= mergeAbove || !session.IsEarlyBarrier(e) || !session.IsEarlyBarrier(&b.items[n-1].effect) {
+		return false
+	}
+	b.items[n-1] = item{at: at, effect: *e}
+	return true
 }
 
 // merge combines a confirm with the channel's last waiting effect, if that is a confirm too and

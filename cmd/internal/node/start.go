@@ -233,6 +233,8 @@ func (n *Node) connect() error {
 		Withheld:  n.gate.Withheld,
 		Pull:      n.pulls.Before,
 		Fragments: n.fragments,
+
+		StandbyHas: n.gate.StandbyHas,
 	})
 	n.drain.Connect(n.clients)
 	n.mover.Connect(n.drain, n.management.Contacts, n.streams, n.site)
