@@ -111,7 +111,7 @@ func (m *Machine) settleRows() {
 		m.changed(o)
 		switch x := o.(type) {
 		case *queue:
-			x.changedAt = m.index
+			m.queuesChangedAt[x.changeSlot()] = m.index
 			if !x.plain || x.Used != 0 || x.timer.place != 0 || x.notes.Len() > 0 || x.Behind || x.scans != nil {
 				m.schedule(x)
 			}

@@ -74,10 +74,11 @@ type Machine struct {
 	// Invariant: equal to a count over all rows, ready messages and deliveries.
 	live liveness
 
-	// basisFloor is the least Preview.Basis. Queues, exchanges and bindings have the last entry that
-	// touched them in changedAt, which is 0 after a load. So the floor is at least the first entry since
-	// the load, and 0 before that. No command reads these indexes, which differ between replicas.
-	basisFloor uint64
+	// basisFloor is the least Preview.Basis. The last entry that touched an object is in its changedAt,
+	// or in queuesChangedAt, and is 0 after a load. So the floor is at least the first entry since the
+	// load, and 0 before that. No command reads these indexes, which differ between replicas.
+	basisFloor      uint64
+	queuesChangedAt *[changeSlots]uint64
 
 	work   Work
 	counts SessionCounts
@@ -201,6 +202,7 @@ func New(group uint64) *Machine {
 	}
 	m.local.local, m.link.local = true, true
 	m.muted = mutedFence()
+	m.queuesChangedAt = new([changeSlots]uint64)
 	m.fence = &m.link.Fence
 	m.publish = newPublication()
 	m.noHeaders = m.missingHeaders

@@ -71,6 +71,13 @@ func (m *Machine) Preview(q PreviewRequest) (p Preview) {
 	return p
 }
 
+// changeSlots is the size of Machine.queuesChangedAt. Queues that share a slot only make each other's basis newer
+// than necessary. A field in each queue would take 128 bytes, because a queue fills its allocation.
+const changeSlots = 4096
+
+// changeSlot returns the queue's index in Machine.queuesChangedAt. The factor keeps the first queues of vhosts apart.
+func (q *queue) changeSlot() uint32 { return (q.Vhost*2531 + q.ID) % changeSlots }
+
 // raiseBasis makes every later Preview depend on the current entry. It is for a rare change that can alter
 // an answer without touching the queue, exchange or binding that the command names.
 func (m *Machine) raiseBasis() { m.basisFloor = m.index }
@@ -132,7 +139,7 @@ func (p *previewing) usable(name string) *queue {
 	if code != CodeOK || q.set.expires != none || q.Used != 0 || isReplies(name) {
 		return nil
 	}
-	p.dependsOn(q.changedAt)
+	p.dependsOn(p.m.queuesChangedAt[q.changeSlot()])
 	if q.stream != nil { // a stream's messages change another row
 		p.dependsOn(p.m.index)
 	}

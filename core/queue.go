@@ -176,8 +176,6 @@ type queue struct {
 
 	scans *[]*subscription // see scanning; a pointer, because few queues have any
 
-	changedAt uint64 // see Machine.basisFloor
-
 	counters QueueCounters
 }
 
