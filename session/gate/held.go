@@ -23,7 +23,7 @@ const (
 type heldEffects struct {
 	vhost    string
 	items    []item
-	channels map[uint16]int // number of items, by channel
+	channels map[uint16]int // number of items by channel, without the barriers of early answers
 	results  int            // items that are results of publishes
 }
 
@@ -257,11 +257,14 @@ func (x *Gate) withHeld(id uint64, f func(held map[uint64]*heldEffects)) {
 	}
 }
 
-// Held returns the number of a group's effects that are waiting for the standby.
+// Held returns the number of a group's effects that are waiting for the standby. It leaves out the
+// barriers of early answers, which no client gets.
 func (x *Gate) Held(id uint64) (effects int) {
 	x.withHeld(id, func(held map[uint64]*heldEffects) {
 		for _, b := range held {
-			effects += len(b.items)
+			for _, n := range b.channels {
+				effects += n
+			}
 		}
 	})
 	return effects
