@@ -114,6 +114,7 @@
 //	clocks         the nodes' clocks, and the time on which they agree
 //	beacon         a node's periodic status message
 //	diskwatchdog   detection of a disk that hangs or is full
+//	delays         how long the node has waited for its processor and its network
 //	stall          detection of an apply goroutine that makes no progress
 //	faults         nodes that cannot take part because of their data
 //

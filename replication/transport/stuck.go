@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -124,6 +125,7 @@ func (p *pipe) noteStuck() {
 	p.peer.cutFrom.Store(from)
 	p.t.toEachPeer(Frame{Kind: kindPing, Group: pingAsksCheck, Urgent: true})
 	p.t.wait.Go(func() {
+		defer panics.Recover(p.t.opts.Logger, panics.Peer, nil)
 		if !task.Sleep(p.peer.ctx, cutAfter) || p.peer.cutFrom.Load() != from {
 			return
 		}

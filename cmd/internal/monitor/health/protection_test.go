@@ -78,7 +78,7 @@ func TestTheStatedLossFollowsFromEvidence(t *testing.T) {
 		"a missing login backend":  {changes{current, ldap}, "0 1.1", "false The standby has no settings for the login backend ldap"},
 		"a missing listener":       {changes{current, mqtt}, "0 1.1", "false The standby has no settings for the listener mqtt"},
 		"no local users":           {changes{current, local}, "0 1.1", "false The standby has no settings for the login backend local"},
-		"a listener on loopback":   {changes{onLoopback}, "0 1.1", "false The standby has no settings for a listener amqp that other hosts"},
+		"a listener on loopback":   {changes{onLoopback}, "0 1.1", "false The standby has no settings for a listener amqp that other"},
 		"an expired certificate":   {changes{expired}, "0 1.1", "false The standby would block or refuse clients: a certificate"},
 		"a lower limit":            {changes{limits(2, 1)}, "0 1.1", "false The standby has no settings for messages as large"},
 		"a higher limit":           {changes{limits(1, 2)}, "0 1.1", "true"},

@@ -8,7 +8,7 @@
 //
 // Guarantees: a part becomes slow, or recovers, only after 15 seconds of measurements that say so.
 // A node is avoided only while it knows another node that serves clients and is not slow. So neither
-// a single node nor the nodes on one shared disk are avoided. Under heavy traffic only the disk is judged.
+// a single node nor the nodes on one shared disk are avoided. Under heavy traffic only the disk is assessed.
 //
 // Not guaranteed: that a slow disk is noticed while nothing is written to it. A node of a release
 // that measures nothing never counts as faster.

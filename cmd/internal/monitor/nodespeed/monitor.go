@@ -138,7 +138,7 @@ func (m *Monitor) step() {
 	m.parts.step(delays, peers)
 	m.verdict.report.Scheduling = m.parts.scheduling.report.disk()
 	m.verdict.report.Network = m.parts.network.report.disk()
-	m.verdict.report.Standby = m.standby.judge(held)
+	m.verdict.report.Standby = m.standby.assess(held)
 	m.verdict.report.Stalled = waited >= stalledAfter
 	now := m.verdict.report
 	probe := idle && (needsProof || m.verdict.needsSamples(peers))

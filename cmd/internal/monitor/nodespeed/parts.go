@@ -6,7 +6,7 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// A node's processor and network are judged as its disk is, each by a verdict of its own.
+// A node's processor and network are assessed as its disk is, each by a verdict of its own.
 
 const (
 	// busyBytes is the traffic in a second from which a wait may be the result of the load. The leader always has

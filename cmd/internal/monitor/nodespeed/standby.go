@@ -10,14 +10,14 @@ const (
 	usualGrowth = 100 * time.Microsecond
 )
 
-// standby judges the time for which confirms wait for the standby. Nothing is avoided for it, because only a weaker
+// standby assesses the time for which confirms wait for the standby. Nothing is avoided for it, because only a weaker
 // replication mode would be faster.
 type standby struct {
 	verdict
 	usual sample // the shortest wait
 }
 
-func (v *standby) judge(s sample) Part {
+func (v *standby) assess(s sample) Part {
 	if s.taken {
 		usual := s.sync
 		if v.usual.taken {
