@@ -260,7 +260,9 @@ func (c *conn) endWatch() {
 func (c *conn) resendClosed() {
 	o, err := c.reconnect(c.ctx, time.Now())
 	if err != nil {
-		if err = c.cannotResume(nil, err); !errors.Is(err, errClosed) && c.ctx.Err() == nil {
+		if err = c.cannotResume(nil, err); errors.Is(err, errClosed) {
+			c.mark.Replicated = c.in.end // the cluster has the close, and so all earlier input; its workers can stay
+		} else if c.ctx.Err() == nil {
 			c.promised = max(c.promised, c.mark.Stored)
 			c.copiedElsewhere = false
 			c.mark.Stored = c.mark.Replicated // if the rescue fails too, these publishes count as discarded

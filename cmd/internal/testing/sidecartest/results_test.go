@@ -271,3 +271,23 @@ func TestAJobStaysIfTheMemoryLimitHasDroppedTheResultOfAClosedConnection(t *test
 		s.wantNumbers("jobs", 0, 1)
 	})
 }
+
+func TestAWorkerStaysIfThePromotedStandbyHasAllOfAClosedConnection(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.addStandby(false)
+		worker, publisher := s.application().declare("jobs", "results"), s.application()
+		s.must(publisher.Confirm(false))
+		publisher.publish("jobs", 0, 1)
+		worker.take("jobs")
+		time.Sleep(2 * time.Second)
+		publisher.publish("results", 0, 1)
+		s.must(publisher.conn.Close())
+		time.Sleep(300 * time.Millisecond) // the standby gets the close, but the sidecar's watch has not begun
+		s.failOver(func() {})
+		time.Sleep(4 * time.Second)
+		if worker.conn.IsClosed() {
+			s.Error("the worker was closed, although the standby has every publish")
+		}
+		s.wantNumbers("results", 0, 1)
+	})
+}
