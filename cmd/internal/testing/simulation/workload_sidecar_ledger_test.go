@@ -35,6 +35,7 @@ type onceLedger struct {
 
 	mu        sync.Mutex
 	outcomes  []publishOutcome // by the message's number
+	sent      []time.Time      // likewise
 	receivers []*onceReceiver  // in the order in which a message passes them
 	closes    []connectionEnd
 }
@@ -79,6 +80,7 @@ func (l *onceLedger) add() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.outcomes = append(l.outcomes, mayArrive)
+	l.sent = append(l.sent, time.Now())
 	return len(l.outcomes) - 1
 }
 
@@ -198,7 +200,7 @@ func (l *onceLedger) problemWith(r *onceReceiver, a numberedArrival, repeated bo
 	switch outcome := l.outcomes[a.number]; {
 	case outcome == wasNacked || outcome == wasRolledBack:
 		return "although it was " + string(outcome)
-	case repeated && !closed(r.name) && !closed(l.receivers[0].name):
+	case repeated && !closed(r.name) && !closed(l.receivers[0].name) && !l.wasResent(a):
 		return "again"
 	case a.redelivered && !closed(r.name) && !l.mayHaveLostDeliveries(a.at):
 		return "as redelivered"
@@ -206,6 +208,16 @@ func (l *onceLedger) problemWith(r *onceReceiver, a numberedArrival, repeated bo
 		return fmt.Sprint("after message ", newest)
 	}
 	return ""
+}
+
+// wasResent reports whether a message was published in a part of the log that an earlier promotion has lost.
+// The sidecar repeats such a publish, and the manual says that the job is then delivered again.
+func (l *onceLedger) wasResent(a numberedArrival) bool {
+	const transit = time.Second
+	sent := l.sent[a.number]
+	return slices.ContainsFunc(l.world.losses, func(x loss) bool {
+		return sent.Add(transit).After(x.from) && sent.Before(x.until) && a.at.After(x.from)
+	})
 }
 
 // mayHaveLostDeliveries reports whether a host has lost unsynced entries before a time. The vhost then flags
