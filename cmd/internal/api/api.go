@@ -160,6 +160,15 @@ type Node struct {
 	Outdated        bool          `json:"outdated,omitempty"`         // another member supports a higher feature level
 	// IncompleteReplicas are the node's replicas that do not count as copies.
 	IncompleteReplicas []IncompleteReplica `json:"incomplete_replicas,omitempty"`
+	// ConfirmWaits has the parts that the node has measured lately. An idle node can have none.
+	ConfirmWaits []ConfirmWait `json:"confirm_waits,omitempty"`
+}
+
+// ConfirmWait is the time that one part typically adds to a confirm.
+type ConfirmWait struct {
+	Part   string `json:"part"` // scheduling, disk, peers or standby
+	Millis int64  `json:"ms"`
+	Slow   bool   `json:"slow"`
 }
 
 // Version returns the Understudy version that the node runs.

@@ -32,7 +32,7 @@ func TestTheClusterPageNamesSitesAndShowsBackupsAndNodes(t *testing.T) {
 	b.shows(destination, "Current backup", "Running")
 	b.check("cluster-backups", appearances)
 	b.follow("Node 1")
-	b.shows("Data directory", "It has the last 1 d")
+	b.shows("Data directory", "It has the last 1 d", "Waits of a confirm", "Processor", "not measured")
 	b.check("node", appearances)
 	b.visit("cluster/7")
 	b.shows("no such node")

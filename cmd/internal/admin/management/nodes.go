@@ -17,6 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/nodespeed"
 	"github.com/understudy-mq/understudy/core"
 )
 
@@ -114,7 +115,17 @@ func (c *Cluster) ownRow() api.Node {
 		NotReady:        notReady,
 
 		IncompleteReplicas: complete.MissingOrDamaged(c.groups, c.o.Damage),
+		ConfirmWaits:       confirmWaits(c.o.Disk.Report()),
 	}
+}
+
+func confirmWaits(r nodespeed.Report) (waits []api.ConfirmWait) {
+	for name, part := range r.Parts {
+		if part.Measured {
+			waits = append(waits, api.ConfirmWait{Part: name, Millis: part.Millis, Slow: part.Slow})
+		}
+	}
+	return waits
 }
 
 // LoginAttempts returns the login counters of the named node. Errors: api.NotFound,

@@ -118,6 +118,12 @@ declare namespace api {
     not_ready?: string;
     outdated?: boolean;
     incomplete_replicas?: IncompleteReplica[];
+    confirm_waits?: ConfirmWait[];
+  }
+  interface ConfirmWait {
+    part: string;
+    ms: number;
+    slow: boolean;
   }
   interface Named {
     name: string;

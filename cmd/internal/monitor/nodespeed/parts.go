@@ -29,6 +29,11 @@ func (p Part) Wait() time.Duration { return time.Duration(p.Millis) * time.Milli
 
 func (r Report) disk() Part { return Part{r.Measured, r.SyncMillis, r.Slow, r.Avoided} }
 
+// Parts yields each part with its name, in the order in which a publish passes them.
+func (r Report) Parts(yield func(name string, part Part) bool) {
+	_ = yield("scheduling", r.Scheduling) && yield("disk", r.disk()) && yield("peers", r.Network) && yield("standby", r.Standby)
+}
+
 // Limps reports whether any part makes the node leave its leaderships and clients to other nodes.
 func (r Report) Limps() bool { return r.Avoided || r.Scheduling.Avoided || r.Network.Avoided }
 

@@ -159,6 +159,10 @@ func TestTheStatusNamesASlowStandbyButNotItsDistance(t *testing.T) {
 			if slices.ContainsFunc(problems, func(x api.Problem) bool { return x.ID == api.ProblemStandbySlow }) != step.slow {
 				w.Errorf("with syncs of %v at the standby, the problems are %+v", step.sync, problems)
 			}
+			waits := mustGet[[]api.Node](primary, "/api/nodes")[0].ConfirmWaits
+			if !slices.ContainsFunc(waits, func(x api.ConfirmWait) bool { return x.Part == "standby" && x.Millis >= 120 && x.Slow == step.slow }) {
+				w.Errorf("with syncs of %v at the standby, the waits are %+v", step.sync, waits)
+			}
 		}
 		w.Must("read the metrics", primary.shows("/metrics", true, `understudy_confirm_wait_seconds_bucket{part="standby",le="0.064"} 0`))
 	})

@@ -31,6 +31,7 @@ export function Node({ route, health: { status } }) {
       <div class="columns">
         ${node.capacity?.memory && html`<${Use} title="Memory use" id="memory-use" of=${node.capacity.memory} />`}
         ${node.capacity?.disk && html`<${Use} title="Disk use" id="disk-use" of=${node.capacity.disk} />`}
+        ${row && html`<${Waits} of=${row.confirm_waits ?? []} />`}
         ${member && html`<${Membership} node=${node} member=${member} row=${row} />`}
         ${node.history && html`<${History} of=${node.history} />`}
       </div>`}`;
@@ -69,6 +70,21 @@ const Use = ({ title, id, of: use }) => html`
       ${use.parts.map((p) => html`<dt>${p.name}</dt><dd><${Bytes} of=${p.bytes} /></dd>`)}
       ${use.queues.length > 0 && html`<dt>Largest queues</dt><dd>${use.queues.map((q) => html`
         <div><${QueueLink} vhost=${q.vhost ?? ""} name=${q.name} /> <${Bytes} of=${q.bytes} /></div>`)}</dd>`}
+    </dl>
+  </${Section}>`;
+
+/** @type {Record<string, string>} */
+const partNames = { scheduling: "Processor", disk: "Disk", peers: "Network to other nodes", standby: "Standby" };
+
+/** @param {{ of: api.ConfirmWait[] }} p */
+const Waits = ({ of: waits }) => html`
+  <${Section} title="Waits of a confirm" id="confirm-waits">
+    <dl class="facts">
+      ${Object.entries(partNames).map(([part, title]) => {
+        const wait = waits.find((w) => w.part === part);
+        return html`<dt>${title}</dt>
+          <dd>${wait ? `${count(wait.ms)} ms` : "not measured"} ${wait?.slow && html`<${Badge} tone="warn">slow</${Badge}>`}</dd>`;
+      })}
     </dl>
   </${Section}>`;
 
