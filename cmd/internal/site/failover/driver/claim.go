@@ -178,7 +178,8 @@ func origin(doubt failover.Doubt) string {
 // d.mu is held.
 func (d *Driver) contestRefusal() error {
 	s := &d.site
-	if s.HasWitness && !d.sighting.Tried && !s.Standby && !s.Stopped && (s.On() || s.Founding || s.State.Settings.Pair != "") {
+	// This holds even if automatic failover seems off, because the data may be a copy from before it was enabled.
+	if s.HasWitness && !d.sighting.Tried && !s.Standby && !s.Stopped {
 		return errUnchecked
 	}
 	// A node that has had a lease only lags. One that has just started may have an older copy of its data.

@@ -11,13 +11,13 @@ import (
 
 func TestOnlyAPrimaryThatMayServeMayActAsOne(t *testing.T) {
 	check(t, facts.Table{
-		"":                                       "",
+		"sighted":                                "",
 		"on sighted":                             "",
 		"on":                                     "...has not yet checked the witness for another active site",
 		"on active=b pair=p/b-1 sighted":         "...another cluster has claimed...failover claim --force --other-site b",
 		"on active=b generation=1 hosts sighted": "...the standby has taken over: connect to there",
 		"displaced no-witness":                   "...another site may be active...failover claim --force",
-		"loss=b":                                 "...another site may be active...failover claim --force --other-site b",
+		"loss=b sighted":                         "...another site may be active...failover claim --force --other-site b",
 		"restored down sighted":                  "...the witness cannot be read. If...",
 		"restored automatic no-witness":          "",
 		"guarded: protected":                     "",

@@ -12,9 +12,9 @@ func TestClientsAreClosedBeforeTheStandbyCanTakeOver(t *testing.T) {
 	const ended = "failover_protected closed failover_exposed failover_lease_ended"
 	check(t, facts.Table{
 		"":                                                       "",
-		"displaced":                                              "closed",
-		"displaced reported wait=999ms":                          "closed",
-		"displaced reported wait=1s":                             "closed closed",
+		"sighted displaced":                                      "closed",
+		"sighted displaced reported wait=999ms":                  "closed",
+		"sighted displaced reported wait=1s":                     "closed closed",
 		"on sighted reported displaced":                          "closed",
 		"on sighted reported wait=1s":                            "exposed 1s",
 		"on sighted won reported":                                "",

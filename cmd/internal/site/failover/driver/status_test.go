@@ -22,7 +22,8 @@ func TestAPrimaryRefusesClientsWithoutItsLeaseOrWhileAnotherSiteMayBeActive(t *t
 		{leased: true, restored: true}:              ErrContested.Error(),
 		{leased: true, unread: true}:                unchecked,
 		{off: true, unread: true, founding: true}:   unchecked,
-		{off: true, unread: true, replaced: true}:   "<nil>",
+		{off: true, replaced: true}:                 "<nil>",
+		{off: true, unread: true}:                   unchecked,
 		{standby: true, unread: true}:               "<nil>", // other checks refuse its clients
 		{stopped: true, unread: true}:               "<nil>",
 		{off: true, unread: true, paired: true}:     unchecked,
