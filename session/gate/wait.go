@@ -2,6 +2,9 @@ package gate
 
 import "time"
 
+// longWait is the wait from which finished ones alone would give too few samples.
+const longWait = time.Second
+
 // stopwatch times one held effect of a group at a time, which costs the others nothing.
 type stopwatch struct {
 	at    position
@@ -33,11 +36,17 @@ func (g *group) endTiming(covered position) {
 }
 
 // TakeWait returns the mean time for which this node's effects have waited for the standby since the last call.
-// waited is false if the standby has released none.
+// An effect that has been waiting for longWait counts too, unless the standby is absent. waited is false if none counts.
 func (x *Gate) TakeWait() (mean time.Duration, waited bool) {
 	count, total := 0, time.Duration(0)
 	for _, g := range *x.groups.Load() {
 		g.mu.Lock()
+		now := x.o.Now()
+		since := g.stopwatch.since
+		if !since.IsZero() && len(g.held) > 0 && now.Sub(since) >= longWait && x.present(g.link.ConfirmsFor, now) {
+			count++
+			total += now.Sub(since)
+		}
 		count += g.stopwatch.count
 		total += g.stopwatch.total
 		g.stopwatch.count, g.stopwatch.total = 0, 0

@@ -106,9 +106,11 @@ func (n *Node) yieldTask() task.Task {
 }
 
 // releaseSidecars makes the protected connections resume, which their sidecars do at a faster node. No application notices.
+// A connection without a ticket stays. Its resume could be refused after a change of password, and its sidecar may
+// be of a release that would return to this node.
 func (n *Node) releaseSidecars() {
 	for _, c := range n.clients.Endpoints() {
-		if c.Info().Exact {
+		if c.Info().HasTicket {
 			c.Close("this node is slow")
 		}
 	}

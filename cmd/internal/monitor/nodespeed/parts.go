@@ -61,8 +61,9 @@ func (p *parts) step(d replication.Delays, peers []Peer) {
 	calm := float64(d.Traffic-p.traffic) < busyBytes*elapsed.Seconds()
 	p.stepped = time.Now()
 	p.traffic = d.Traffic
-	scheduling := sample{taken: calm, sync: d.Scheduling}
-	network := sample{taken: calm && d.HasNetwork, sync: d.Network}.without(d.Scheduling)
+	// A part that is already slow is always measured. The traffic that its avoidance has restored would otherwise clear it.
+	scheduling := sample{taken: calm || p.scheduling.report.Slow, sync: d.Scheduling}
+	network := sample{taken: (calm || p.network.report.Slow) && d.HasNetwork, sync: d.Network}.without(d.Scheduling)
 	for range min(max(elapsed.Round(stepInterval)/stepInterval, 1), stepsCounted) {
 		p.scheduling.step(scheduling, peersBy(peers, func(r Report) Part { return r.Scheduling }))
 		p.network.step(network, peersBy(peers, func(r Report) Part { return r.Network }))

@@ -75,3 +75,22 @@ func TestANodeThatRelapsesStaysAvoidedForLonger(t *testing.T) {
 		}
 	})
 }
+
+func TestHeavyTrafficClearsOnlyANodeThatHasRecovered(t *testing.T) {
+	withCluster(t, 3, func(t *testing.T, c cluster) {
+		c[0].late.Store(int64(450 * ms))
+		time.Sleep(noticeTime)
+		for _, n := range c {
+			n.bytesPerStep.Store(2 * busyBytes)
+		}
+		time.Sleep(4 * noticeTime)
+		if r := c[0].Report(); !r.Limps() {
+			t.Errorf("a node that is still starved reports %+v", r)
+		}
+		c[0].late.Store(0)
+		time.Sleep(noticeTime)
+		if r := c[0].Report(); r.Limps() {
+			t.Errorf("a node that has recovered reports %+v", r)
+		}
+	})
+}

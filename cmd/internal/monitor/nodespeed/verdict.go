@@ -130,7 +130,15 @@ type verdict struct {
 func (v *verdict) step(s sample, peers []Peer) {
 	v.note(s)
 	sync, measured := v.median()
-	faster := limitsFor(v.lagging.on).faster(peers, sync)
+	limits := limitsFor(v.lagging.on)
+	faster := limits.faster(peers, sync)
+	if v.lagging.on && v.lagging.wary && sync >= limits.compared { // busy peers measure nothing, which is no sign of a recovery
+		for _, p := range peers {
+			if p.healthy() && !p.Measured {
+				faster = append(faster, p.ID)
+			}
+		}
+	}
 	v.severe.step(sync >= limitsFor(v.severe.on).alone)
 	v.lagging.step(len(faster) > 0)
 	v.report = Report{
