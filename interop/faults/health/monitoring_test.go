@@ -63,12 +63,16 @@ func TestEveryMetricLabelAndProblemOfTheRulesAndTheDashboardExists(t *testing.T)
 	}
 	selector := regexp.MustCompile(`((?:understudy|rabbitmq)_\w+)(?:\{([^}]*)\})?`)
 	matcher := regexp.MustCompile(`(\w+)(?:=|=~|!~)"([^"]*)"`)
+	series := regexp.MustCompile(`_(bucket|sum|count)$`) // of a histogram
 	found := selector.FindAllStringSubmatch(strings.Join(slices.Concat(ruleQueries(t), dashboardQueries(t)), "\n"), -1)
 	if len(found) < 30 {
 		t.Fatalf("only %d metrics were found", len(found))
 	}
 	for _, m := range found {
-		name := "\n" + strings.TrimSuffix(m[1], "_bucket") + " "
+		name := "\n" + m[1] + " "
+		if base := "\n" + series.ReplaceAllString(m[1], "") + " "; strings.Contains(metrics, base+"histogram") {
+			name = base
+		}
 		if !strings.Contains(metrics, name) {
 			t.Errorf("there is no metric %s", m[1])
 		}
