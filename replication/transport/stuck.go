@@ -38,7 +38,7 @@ const (
 )
 
 var (
-	errStuck   = errors.New("small packets reach the peer, but data does not: check the MTU of the network")
+	errStuck   = errors.New("small packets reach the peer, but data does not: check the MTU of the network, and its packet loss")
 	errSkipped = errors.New("frames were dropped while the peer was cut off")
 )
 

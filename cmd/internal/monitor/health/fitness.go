@@ -18,6 +18,8 @@ type Fitness struct {
 	Incomplete string
 	// Alarmed is set if a node has a memory or disk alarm.
 	Alarmed bool
+	// Stalled is set if the disks of a group's quorum do not respond.
+	Stalled bool
 	// Its Obstacle is Incomplete, or any other reason why a promotion could fail or lose old messages.
 	wire.Readiness
 }
@@ -26,7 +28,7 @@ type Fitness struct {
 var Unassessed = Fitness{Readiness: wire.Readiness{Obstacle: "it is starting"}}
 
 func (f *Facts) fitness() Fitness {
-	x := Fitness{Incomplete: f.incomplete()}
+	x := Fitness{Incomplete: f.incomplete(), Stalled: f.disksStalled()}
 	x.Entrances = strings.Join(f.entrances(), " ")
 	x.AsksWitness = f.HasWitness && f.Link.Automatic == nil
 	x.Alarmed = f.anyFinding(shortages(f), api.ProblemMemory, api.ProblemDisk) != nil
@@ -41,7 +43,7 @@ func (f *Facts) fitness() Fitness {
 		x.Obstacle = x.Incomplete
 	case f.halt() != nil:
 		x.Obstacle = "its replication has halted"
-	case f.disksStalled():
+	case x.Stalled:
 		x.Obstacle = "its disks do not respond"
 	case !s.Ready:
 		x.Obstacle = "it is not ready: " + s.Reason

@@ -60,6 +60,7 @@ func TestTheStatedLossFollowsFromEvidence(t *testing.T) {
 		f.ClientPorts, f.PublicPorts = []string{"amqp"}, []string{"amqp"}
 		standbyWith(func(f *Facts) { f.ClientPorts = []string{"amqp"} })(f)
 	}
+	passedOver := func(f *Facts) { f.Link.PassedOver = true }
 	guarded := func(f *Facts) { f.Link.Automatic = &api.Failover{Protected: true, AfterSeconds: 3} }
 	for name, c := range map[string]struct {
 		changes      changes
@@ -85,7 +86,7 @@ func TestTheStatedLossFollowsFromEvidence(t *testing.T) {
 		"an alarm at the standby":  {changes{alarmed}, "0 1.1", "false The standby would block"},
 		"at a standby":             {changes{asStandby}, "0.3 0.3", "true If the primary is lost now"},
 		"with a witness":           {changes{asStandby, guarded}, "0 0.3", "true If the primary is lost now, this site takes over"},
-		"passed over":              {changes{asStandby, func(f *Facts) { f.Link.PassedOver = true }}, "? ?", "false The standby could not take over: the primary has"},
+		"passed over":              {changes{asStandby, passedOver}, "? ?", "false The standby could not take over: the primary has"},
 		"one intact replica":       {changes{asStandby, guarded, damagedAt(2)}, "0 0.3", "true"},
 		"no intact replica":        {changes{asStandby, guarded, damagedAt(2, 3)}, "? ?", "false The standby could not take over"},
 		"the intact one is absent": {changes{asStandby, damagedAt(2), dead(3)}, "? ?", "false The standby could not take over"},

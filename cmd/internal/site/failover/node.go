@@ -31,6 +31,7 @@ type Note struct {
 	Stranded bool   `json:"stranded,omitempty"` // the witness has not answered for waiveAfter
 	Complete bool   `json:"complete,omitempty"` // see Site
 	Damaged  bool   `json:"damaged,omitempty"`  // see Site
+	Stalled  bool   `json:"stalled,omitempty"`  // see Site
 	Hosts    string `json:"hosts,omitempty"`
 	// Replayed is the primary's guard counter (see Record.Guard) as the standby has replayed it, or 0
 	// if its groups differ.
@@ -196,6 +197,7 @@ func (n *Node) Note(s *Site, now Time) Note {
 		note.Witness = n.reaches(s, now)
 		note.Stranded = n.stranded(now)
 		note.Damaged = s.Damaged
+		note.Stalled = s.Stalled
 		note.Complete = s.Complete && !s.Diverged
 		note.Hosts = s.Hosts
 		note.Replayed = s.common().Number

@@ -146,6 +146,7 @@ type Site struct {
 	Diverged bool // the state of a standby's group differs from its primary's
 	Damaged  bool // a group of a standby has no complete copy
 	Alarmed  bool // a standby has an alarm that its primary did not have
+	Stalled  bool // a standby's disks hang
 	Complete bool // every group has a reachable quorum, even if the joining nodes had votes
 
 	Term   uint64 // the system group's term while this node leads it, else 0

@@ -23,7 +23,9 @@ func (s *Site) newFailover() *driver.Driver {
 		Alarmed:   s.hasOwnAlarm,
 		Successor: func() string { return s.successor().cluster },
 		LevelHeld: func() string { return s.o.Levels.Status().HeldBy }, Logger: s.log,
-		Audit: func(event, text string) { s.o.Audit.Keep(audit.Event{Event: event, Text: text}) },
+		Stalled: func() bool { return s.health.Fitness().Stalled },
+		// The task that audits also closes the clients. If it waited for a hanging disk, they would stay at a replaced primary.
+		Audit: func(event, text string) { s.o.Audit.Note(audit.Event{Event: event, Text: text}) },
 	})
 }
 

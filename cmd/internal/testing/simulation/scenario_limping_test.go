@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -89,6 +90,43 @@ func TestTheStandbyTakesOverFromASiteThatAnswersAndCommitsNothing(t *testing.T) 
 	})
 }
 
+// hangDisks makes every sync of the site's nodes wait for a time, and not only those of the log.
+func (s *Site) hangDisks(length time.Duration) {
+	end := time.Now().Add(length)
+	for _, n := range s.Nodes {
+		n.disk.FailWith(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpFileSyncData || op.Kind == errorfs.OpFileSync {
+				time.Sleep(time.Until(end))
+			}
+			return nil
+		})
+	}
+}
+
+func TestAPrimaryWhoseDisksHangReleasesItsClientsUnlessTheStandbysHangToo(t *testing.T) {
+	const hang = 30 * time.Second
+	runCases(t, map[string]bool{"at the primary": false, "at both sites": true}, func(w *World, both bool) {
+		p := addLinkedSites(w, 1, 1, 1).withMemoryStore().start().protect()
+		client := p.primary.contact().openClient("")
+		client.declare("classic", "work")
+		time.Sleep(Between(w.Random("phase"), time.Second, 10*time.Second))
+		p.primary.hangDisks(hang)
+		if both {
+			p.standby.hangDisks(hang)
+		}
+		client.send("work", "a job")
+		time.Sleep(20 * time.Second)
+		if client.IsClosed() == both {
+			w.Errorf("after 20 seconds, the client is closed: %v", client.IsClosed())
+		}
+		w.Must("ask the primary", p.primary.contact().shows("/health/active", both))
+		time.Sleep(hang)
+		if both {
+			p.staysStandby(10 * time.Second)
+		}
+	})
+}
+
 func TestSlowDisksAtThePrimaryCauseNoFailover(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		p := addLinkedSites(w, 3, 1, 1).withMemoryStore().start().protect()
@@ -160,7 +198,8 @@ func TestTheStatusNamesASlowStandbyButNotItsDistance(t *testing.T) {
 				w.Errorf("with syncs of %v at the standby, the problems are %+v", step.sync, problems)
 			}
 			waits := mustGet[[]api.Node](primary, "/api/nodes")[0].ConfirmWaits
-			if !slices.ContainsFunc(waits, func(x api.ConfirmWait) bool { return x.Part == "standby" && x.Millis >= 120 && x.Slow == step.slow }) {
+			matches := func(x api.ConfirmWait) bool { return x.Part == "standby" && x.Millis >= 120 && x.Slow == step.slow }
+			if !slices.ContainsFunc(waits, matches) {
 				w.Errorf("with syncs of %v at the standby, the waits are %+v", step.sync, waits)
 			}
 		}

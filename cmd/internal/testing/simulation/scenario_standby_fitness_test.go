@@ -105,7 +105,8 @@ func TestAStandbyThatWouldNotTakeOverRaisesNoAlert(t *testing.T) {
 		for i, s := range sites {
 			_, metrics, err := s.contact().getText("/metrics")
 			w.Must("read the metrics", err)
-			if strings.Contains(metrics, "understudy_link_protected 0") || (i == 0 && !strings.Contains(metrics, "understudy_link_protected 1")) {
+			if strings.Contains(metrics, "understudy_link_protected 0") ||
+				(i == 0 && !strings.Contains(metrics, "understudy_link_protected 1")) {
 				w.Errorf("site %s does not show that the deployment is protected", s.Name)
 			}
 		}

@@ -53,6 +53,8 @@ type Options struct {
 	Damaged func() bool
 	// Alarmed is the same for failover.Site.Alarmed.
 	Alarmed func() bool
+	// Stalled is the same for failover.Site.Stalled.
+	Stalled func() bool
 	// LevelHeld returns what keeps the cluster at its present feature level.
 	LevelHeld func() string
 	Audit     func(event, text string)
@@ -236,6 +238,7 @@ func (d *Driver) refresh() failover.Site {
 	s.Diverged = false
 	s.Damaged = s.Standby && d.o.Damaged != nil && d.o.Damaged()
 	s.Alarmed = s.Standby && d.o.Alarmed != nil && d.o.Alarmed()
+	s.Stalled = s.Standby && d.o.Stalled != nil && d.o.Stalled()
 	ids, current := set.Listed() // read after the system group's guard, to include every group that is older
 	if s.Standby && !current {
 		ids = append(slices.Clip(ids), uint64(len(ids))) // the list may be outdated, so assume one more group without a guard

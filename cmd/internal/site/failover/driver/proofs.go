@@ -71,7 +71,7 @@ func (d *Driver) haveQuorums(ctx context.Context, s *failover.Site, ids []uint64
 
 // stuckAfter is the time without a commit after which a group with waiting entries counts as having no quorum. It
 // exceeds a slow disk's syncs, and any commit starts it again, so overload causes no failover.
-const stuckAfter = 5 * time.Second
+const stuckAfter = 6 * time.Second
 
 // waitingCommit is a commit index, and the time since which later entries have been waiting.
 type waitingCommit struct {
@@ -96,5 +96,11 @@ func (d *Driver) commits(group, index uint64) bool {
 	if known, ok := d.waiting[group]; !ok || known.index != index {
 		d.waiting[group] = waitingCommit{index, time.Now()}
 	}
-	return time.Since(d.waiting[group].since) < stuckAfter
+	// A standby whose disks hang too would serve nobody sooner, and the failover would only close the clients.
+	if d.node.Peer.Stalled && d.now()-d.node.PeerAt < d.site.State.Settings.Timeout() {
+		d.waiting[group] = waitingCommit{index, time.Now()}
+	}
+	return !d.waiting[group].stuck()
 }
+
+func (w waitingCommit) stuck() bool { return time.Since(w.since) >= stuckAfter }

@@ -124,8 +124,22 @@ func (d *Driver) refusal() error {
 	if r := d.node.Known; r.Generation > s.Generation && r.Hosts != "" {
 		return errors.New("the standby has taken over: connect to " + r.Hosts)
 	}
+	for _, w := range d.waiting {
+		if w.stuck() {
+			return stuckError{}
+		}
+	}
 	return ErrLease
 }
+
+// stuckError is the ErrLease of a primary that has given up its lease, because it commits nothing.
+type stuckError struct{}
+
+func (stuckError) Error() string {
+	return "this site commits nothing, probably because its disks hang, so the standby may take over: connect to the other site"
+}
+
+func (stuckError) Unwrap() error { return ErrLease }
 
 // witnessStatus describes the witness. d.mu is held.
 func (d *Driver) witnessStatus(now failover.Time) api.FailoverWitness {
