@@ -34,8 +34,8 @@ func TestRequestsBetweenNodesKeepTheirBytes(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		var now strings.Builder
 		for _, request := range serving(t, settings(t, 1)).groups.Peers().Examples(func(q any) { golden.Fields(q) }) {
-			// An older node ignores this optional field, so the request is pinned both without and with it.
-			if older := strings.ReplaceAll(string(request), `"damaged":true,`, ""); len(older) < len(request) {
+			// An older node ignores these optional fields, so the request is pinned both without and with them.
+			if older := strings.ReplaceAll(string(request), `"damaged":true,"stalled":true,`, ""); len(older) < len(request) {
 				fmt.Fprintf(&now, "%+q\n", older)
 			}
 			fmt.Fprintf(&now, "%+q\n", request)

@@ -83,6 +83,9 @@ func (b *backlog) addStandby() (finish func()) {
 	n.Start()
 	return func() {
 		b.AwaitReady()
+		// During the load, a flush can have to wait until a compaction has freed its input. No log is written yet.
+		const repeatsMax = 3
+		b.loadRefusals[n] = min(n.disk.Refusals(), repeatsMax)
 		linkedSites{b.World, b.site, standby}.awaitCaughtUp()
 	}
 }

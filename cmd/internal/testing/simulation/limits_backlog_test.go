@@ -70,6 +70,8 @@ type backlog struct {
 	dead     span         // the dead letters of the first queue
 	filled   time.Time    // when the last message enters its queue
 	backups  *backupStore // nil until backups are on
+
+	loadRefusals map[*Node]int // the writes that a standby has repeated while it loaded its snapshot
 }
 
 // client connects to the first node. The caller hangs up.
@@ -86,7 +88,7 @@ func (b *backlog) client() scriptedClient {
 
 // declareBacklog creates the vhost and the queues of a backlog.
 func declareBacklog(s *Site, kind backlogKind, expires bool) *backlog {
-	b := &backlog{World: s.world, kind: kind, site: s, exchange: "amq.fanout"}
+	b := &backlog{World: s.world, kind: kind, site: s, exchange: "amq.fanout", loadRefusals: map[*Node]int{}}
 	s.createVhost(backlogVhost, "")
 	c := b.client()
 	defer hangUp(c.conn)
