@@ -48,7 +48,7 @@ func exposedRemedy(f *Facts) string {
 	case f.Standby:
 		return bringBack + "If the primary is permanently lost, run on the standby: " + f.Link.toServe(promote.Forced("")).String()
 	case f.Link.LeaseEnded:
-		return "Repair the network to the standby or the witness, or this site's disks. Keep the other site's data, which may be newer. " +
+		return "Repair the network to the standby or the witness, or this site's disks, and keep the other site's data, which may be newer. " +
 			"If the standby is permanently lost, and the witness too, run on the primary: " + f.Link.withoutStandby().String()
 	case len(f.Link.standbys()) == 0:
 		return "Set up a standby with empty data directories; protection then begins by itself: understudy standby invite"
