@@ -31,9 +31,10 @@ func (f *Facts) fitness() Fitness {
 	x := Fitness{Incomplete: f.incomplete(), Stalled: f.disksStalled()}
 	x.Entrances = strings.Join(f.entrances(), " ")
 	x.AsksWitness = f.HasWitness && f.Link.Automatic == nil
-	x.Alarmed = f.anyFinding(shortages(f), api.ProblemMemory, api.ProblemDisk) != nil
+	short := shortages(f)
+	x.Alarmed = f.anyFinding(short, api.ProblemMemory, api.ProblemDisk) != nil
 	hindrances := []string{api.ProblemMemory, api.ProblemDisk, api.ProblemLoginBackend}
-	if p := f.anyFinding(slices.Concat(shortages(f), silentBackends(f)), hindrances...); p != nil {
+	if p := f.anyFinding(slices.Concat(short, silentBackends(f)), hindrances...); p != nil {
 		x.Hindrance = p.What
 	} else if f.anyExpired() {
 		x.Hindrance = "a certificate for its clients has expired"
@@ -140,7 +141,10 @@ func (f *Facts) entrances() []string {
 
 // missingEntrances describes the listeners and login backends of the primary that a standby lacks, or returns "".
 func (f *Facts) missingEntrances(standby Account) string {
-	needed := f.entrances()
+	if !standby.usable() {
+		return ""
+	}
+	has, needed := strings.Fields(standby.Entrances), f.entrances()
 	if f.Standby {
 		needed = strings.Fields(f.Link.PrimaryEntrances)
 	}
@@ -148,8 +152,8 @@ func (f *Facts) missingEntrances(standby Account) string {
 	for _, name := range needed {
 		backend, logsIn := strings.CutPrefix(name, loginPrefix)
 		setting, public := strings.CutPrefix(name, publicPrefix)
-		switch has := strings.Fields(standby.Entrances); {
-		case !standby.usable() || slices.Contains(has, name):
+		switch {
+		case slices.Contains(has, name):
 		case strings.HasPrefix(name, sizePrefix):
 			if largestMessage(has) < largestMessage(needed) {
 				missing = append(missing, "messages as large as the primary's max-message-bytes")

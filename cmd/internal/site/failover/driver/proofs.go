@@ -93,11 +93,9 @@ func (d *Driver) commits(group, index uint64) bool {
 	if d.waiting == nil {
 		d.waiting = map[uint64]waitingCommit{}
 	}
-	if known, ok := d.waiting[group]; !ok || known.index != index {
-		d.waiting[group] = waitingCommit{index, time.Now()}
-	}
 	// A standby whose disks hang too would serve nobody sooner, and the failover would only close the clients.
-	if d.node.Peer.Stalled && d.now()-d.node.PeerAt < d.site.State.Settings.Timeout() {
+	standbyHangs := d.node.Peer.Stalled && d.now()-d.node.PeerAt < d.site.State.Settings.Timeout()
+	if known, ok := d.waiting[group]; !ok || known.index != index || standbyHangs {
 		d.waiting[group] = waitingCommit{index, time.Now()}
 	}
 	return !d.waiting[group].stuck()
