@@ -108,6 +108,13 @@ func (c *clocks) record(peer uint64, wall, vote int64, estimated bool) {
 	c.readings[peer] = clockReading{wall: wall - at.Microseconds(), vote: slices.Max(votes), votes: votes, at: at, estimated: estimated}
 }
 
+// readAt returns when a peer last reported its clock, or 0.
+func (c *clocks) readAt(peer uint64) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.readings[peer].at
+}
+
 func (c *clocks) forget(peer uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -21,6 +21,15 @@ func (n *Node) Reachable(peer uint64) bool {
 // reading.
 func (n *Node) Silence(peer uint64) time.Duration { return n.mono() - n.heard(peer) }
 
+// Absence returns the time since a peer last sent this node anything. It stays below about a second for each running
+// member that has a path to this node, whichever nodes lead.
+func (n *Node) Absence(peer uint64) time.Duration {
+	if peer == n.opts.NodeID {
+		return 0
+	}
+	return n.mono() - max(n.heard(peer), n.clocks.readAt(peer))
+}
+
 // Detour returns the third node that forwards this node's connection to a peer, or 0 if there is
 // none.
 func (n *Node) Detour(peer uint64) (via uint64) {

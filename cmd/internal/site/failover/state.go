@@ -76,6 +76,9 @@ func (s Settings) Timeout() time.Duration { return max(s.After, DefaultAfter) }
 // fresh is the age up to which news of the other site counts as current.
 func (s Settings) fresh() time.Duration { return s.Timeout() / 3 }
 
+// CutOffAfter is the time without a frame after which a voter counts as absent for Site.CutOff.
+func (s Settings) CutOffAfter() time.Duration { return s.Timeout() / 2 }
+
 // lease is how long the primary serves after the standby or the witness last acknowledged it.
 func (s Settings) lease() time.Duration { return 2 * s.fresh() }
 
@@ -147,6 +150,7 @@ type Site struct {
 	Damaged  bool // a group of a standby has no complete copy
 	Alarmed  bool // a standby has an alarm that its primary did not have
 	Stalled  bool // a standby's disks hang
+	CutOff   bool // a primary's group with three or more voters has no quorum of present ones
 	Complete bool // every group has a reachable quorum, even if the joining nodes had votes
 
 	Term   uint64 // the system group's term while this node leads it, else 0
@@ -220,7 +224,11 @@ func (s *Site) owns(r Record) bool { return r.Seq > 0 && r.Active == s.Cluster }
 
 // sound reports whether every group has had a quorum recently enough for the site to count as up.
 func (s *Site) sound(now Time) bool {
-	return within(s.Proven, quorumGrace+s.State.Settings.Timeout(), now)
+	set := s.State.Settings
+	if s.CutOff { // the grace is for elections, and none can succeed
+		return within(s.Proven, set.CutOffAfter(), now)
+	}
+	return within(s.Proven, quorumGrace+set.Timeout(), now)
 }
 
 // within reports whether t has occurred, and less than d ago.

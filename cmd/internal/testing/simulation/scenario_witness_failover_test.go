@@ -80,7 +80,7 @@ func TestOneLostNodeIsNoFailoverAndALostQuorumIs(t *testing.T) {
 		}
 		p.primary.Nodes[0].Kill()
 		p.primary.Nodes[1].Kill()
-		p.awaitFailover(slowFailoverBound, clients)
+		p.awaitFailover(quorumFailoverBound, clients)
 	})
 }
 

@@ -19,9 +19,9 @@ const (
 
 	// failoverBound is the time from the loss of a primary to its standby's first confirm.
 	failoverBound = 5 * time.Second
-	// slowFailoverBound is the time limit for the standby's first confirm if a node of the failed
-	// primary still responds, without a quorum.
-	slowFailoverBound = 12 * time.Second
+	// quorumFailoverBound is the time limit for the standby's first confirm if one of the failed
+	// primary's three nodes still responds.
+	quorumFailoverBound = 6 * time.Second
 	// replyTime is the time in which clients receive the replies that are under way.
 	replyTime = 100 * time.Millisecond
 )

@@ -276,8 +276,12 @@ func (d *Driver) refresh() failover.Site {
 	}
 	now := d.now()
 	s.Proven, s.Wall = d.proof.proven, set.Now(groups.System).UnixMilli()
-	s.Complete = complete(set.Statuses(), func(id uint64) bool {
+	statuses := set.Statuses()
+	s.Complete = complete(statuses, func(id uint64) bool {
 		return id == set.Self() || now-d.members[id] < s.State.Settings.Timeout()
+	})
+	s.CutOff = !s.Standby && s.On() && cutOff(statuses, func(id uint64) bool {
+		return set.Node().Absence(id) < s.State.Settings.CutOffAfter()
 	})
 	if s.OnLoss = d.policies.onLoss; s.OnLoss == 0 {
 		s.OnLoss = s.State.Settings.DefaultOnLoss()

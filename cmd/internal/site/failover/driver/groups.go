@@ -183,3 +183,12 @@ func complete(statuses []replication.Status, present func(node uint64) bool) boo
 	}
 	return true
 }
+
+// cutOff reports whether a group lacks a quorum of present voters. Groups with fewer than three voters do not count, or
+// else each restart of a single node would be a failover.
+func cutOff(statuses []replication.Status, present func(node uint64) bool) bool {
+	return slices.ContainsFunc(statuses, func(g replication.Status) bool {
+		absent := len(slices.DeleteFunc(slices.Clone(g.Voters), present))
+		return len(g.Voters) >= 3 && len(g.Voters)-absent <= absent
+	})
+}

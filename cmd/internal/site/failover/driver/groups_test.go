@@ -29,3 +29,22 @@ func TestASiteIsCompleteWhileItsVotersOutnumberAbsentAndJoiningNodes(t *testing.
 		}
 	}
 }
+
+func TestASiteIsCutOffOnlyIfItLacksSeveralVotersOfOneGroup(t *testing.T) {
+	present := func(id uint64) bool { return id < 7 }
+	for _, c := range []struct {
+		voters []uint64
+		want   bool
+	}{
+		{[]uint64{7}, false},
+		{[]uint64{1, 7}, false},
+		{[]uint64{1, 2, 7}, false},
+		{[]uint64{1, 7, 8}, true},
+		{[]uint64{1, 2, 7, 8}, true},
+		{[]uint64{1, 2, 3, 7, 8}, false},
+	} {
+		if got := cutOff([]replication.Status{{Voters: []uint64{1, 2, 3}}, {Voters: c.voters}}, present); got != c.want {
+			t.Errorf("voters %v: %v", c.voters, got)
+		}
+	}
+}
