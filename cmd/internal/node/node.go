@@ -211,7 +211,12 @@ type Node struct {
 var errForming = errors.New("cluster is forming")
 
 // Ready returns nil if the node serves clients, and otherwise the reason.
-func (n *Node) Ready() error { return n.readyIn(n.groups.All()) }
+func (n *Node) Ready() error {
+	if err := n.readyIn(n.groups.All()); err != nil {
+		return err
+	}
+	return n.diskHangs()
+}
 
 // readyIn is like Ready, but ignores the state of other groups than these.
 func (n *Node) readyIn(ids []uint64) error {

@@ -21,6 +21,9 @@ const (
 	// not ready.
 	blamedDelay = time.Second
 
+	// hungAfter is how long a write must wait before the node fails its readiness, even if no other node could serve.
+	hungAfter = 10 * time.Second
+
 	yieldInterval = time.Second
 	yieldTimeout  = 5 * time.Second
 	// yieldPause follows a failed transfer, because a group takes no commands during each attempt.
@@ -59,6 +62,15 @@ func (n *Node) avoided(id uint64) bool {
 func (n *Node) diskDelay() error {
 	if delay := n.disk.Delay(); delay >= blamedDelay {
 		return fmt.Errorf("this node's disk barely responds: a write has waited for %v", delay.Round(100*time.Millisecond))
+	}
+	return nil
+}
+
+// diskHangs returns an error while a write has been waiting for very long. Raft takes a node out of service only if
+// others can commit, so a single node would stay ready.
+func (n *Node) diskHangs() error {
+	if waited := n.groups.Node().DiskWait(); waited >= hungAfter {
+		return fmt.Errorf("this node's disk barely responds: a write has waited for %v", waited)
 	}
 	return nil
 }

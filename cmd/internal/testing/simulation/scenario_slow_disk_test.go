@@ -182,3 +182,24 @@ func TestANodeWhoseDiskBarelyRespondsNamesTheDisk(t *testing.T) {
 		s.awaitSlowDisks(slow)
 	})
 }
+
+func TestANodeIsNotReadyWhileItsDiskHangsAlthoughNoOtherCanServe(t *testing.T) {
+	runCases(t, map[string]int{"one node": 1, "three nodes": 3}, func(w *World, nodes int) {
+		s := startSiteOfGroups(w, nodes, 1)
+		client := s.awaitLeaderOf(1).openClient("")
+		client.declare("classic", "work")
+		s.delayLogSyncs(20 * time.Second)
+		stored := make(chan struct{})
+		w.running.Go(func() {
+			defer close(stored)
+			client.store("work", "a job")
+		})
+		time.Sleep(12 * time.Second)
+		for _, n := range s.Nodes {
+			w.Must("ask the node", n.shows("/health/ready", false, "disk barely responds"))
+		}
+		s.delayLogSyncs(0)
+		nextFrom(w, "the confirm", stored)
+		w.AwaitReady()
+	})
+}
