@@ -168,6 +168,8 @@ type Options struct {
 	// Replicated returns the last entry of a group that every standby is known to have, and math.MaxUint64 if
 	// there is no standby. It is called for every batch of an exact session's output. nil means no standby.
 	Replicated func(group uint64) (index uint64)
+	// Process tells a sidecar which of its connections lead to the same running node. The default is random.
+	Process string
 	// Unavailable reports whether the node would refuse every client, for example as part of a standby. It is
 	// called for every connection, and may be nil.
 	Unavailable func() bool
@@ -208,6 +210,7 @@ func (o *Options) EnsureDefaults() {
 	o.OccupiedWait = cmp.Or(o.OccupiedWait, 10*time.Second)
 	o.Product = cmp.Or(o.Product, compatibleProduct)
 	o.Platform = cmp.Or(o.Platform, "Go")
+	o.Process = cmp.Or(o.Process, RandomName())
 	o.MQTT = cmp.Or(o.MQTT, DefaultMQTT())
 	o.STOMP = cmp.Or(o.STOMP, DefaultSTOMP())
 	if o.secrets == nil {

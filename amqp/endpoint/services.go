@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/understudy-mq/understudy/amqp/internal/exact"
 	"github.com/understudy-mq/understudy/amqp/sasl"
 	"github.com/understudy-mq/understudy/session"
 )
@@ -61,6 +62,14 @@ func (c *Conn) Heartbeats(silence, beat time.Duration) {
 	c.silence.Store(int64(silence))
 	c.beat.Store(int64(beat))
 	c.out.signal() // the writer must schedule its heartbeats
+}
+
+// SuggestNode asks a sidecar to continue the connection at the node with a client address. It does nothing unless
+// Info.HasTicket is set.
+func (c *Conn) SuggestNode(address string) {
+	if c.Info().HasTicket {
+		c.out.Notify(&exact.Move{Address: address})
+	}
 }
 
 // Announce asynchronously publishes a message from the broker to a queue of the session's vhost.

@@ -182,10 +182,11 @@ func (c *conn) tick() {
 	}
 	if l := c.link; l != nil {
 		unread := c.outputFull() || c.out.waiting.stop != nil // only a write can then reveal the loss of the node
-		if unread || due(l.lastWrite, cmp.Or(c.heartbeat(), ownHeartbeat)) || l.receipt != c.receipt(l) {
+		if unread || due(l.lastWrite, cmp.Or(c.heartbeat(), 2*l.pace, ownHeartbeat)) || l.receipt != c.receipt(l) {
 			l.beat = true
 			c.sendLater()
 		}
+		c.tickPace(l)
 	}
 	c.changed.Broadcast() // other connections may have freed memory
 	if !c.isHeadless {

@@ -365,9 +365,15 @@ func (c *conn) nextWrite(l *link) (frames net.Buffers) {
 		l.closeSent = true
 		c.closeSent = true
 	}
-	if len(frames) == 0 && l.beat {
+	switch {
+	case len(frames) > 0: // the node ends the quiet too
+		c.s.processes.wake(l)
+	case l.pace != l.toldPace && !l.closeSent:
+		frames = append(frames, exact.Append(nil, &exact.Pace{Seconds: uint16(l.pace / time.Second)}))
+	case l.beat:
 		frames = append(frames, wire.AppendHeartbeat(nil))
 	}
+	l.toldPace = l.pace
 	l.beat = false
 	if len(frames) > 1 && l.sent-from <= joinedBytes {
 		frames = append(frames[:0], bytes.Join(frames, nil))

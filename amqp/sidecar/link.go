@@ -53,6 +53,9 @@ type link struct {
 	unavailable bool
 	slow        bool // the node asks for other nodes to be preferred
 
+	triedMove bool // belongs to the goroutine that reads the nodes
+	pacing
+
 	// conn.mu guards these.
 	sent       uint64 // the offset of the input up to which writes have begun
 	backlog    uint64 // the end of the input when the link was adopted

@@ -61,8 +61,12 @@ func (c *conn) serveLink(l *link) (second *opening, err error) {
 	x := &scan{mark: c.mark, blocked: c.out.blocked}
 	defer func() { c.s.memory.release(&x.large) }()
 	for second == nil && err == nil {
-		if err = c.readNode(l, x); isTimeout(err) {
+		switch err = c.readNode(l, x); {
+		case isTimeout(err):
 			second, err = c.suspect(l, err)
+		case errors.Is(err, errMove):
+			second, err = c.move(l, x.suggested), nil
+			x.suggested = ""
 		}
 	}
 	return second, err
@@ -109,6 +113,7 @@ func (c *conn) leave(l *link, err error) error {
 	_, closedByNode := errors.AsType[*closure](err)
 	c.mu.Lock()
 	c.link = nil
+	c.s.processes.leave(l)
 	idle := !l.sending
 	broken := l.broken
 	if !closedByNode { // otherwise the node's last mark has said how much it has applied
@@ -221,6 +226,7 @@ func (c *conn) continueFrom(o *opening, promoted bool) {
 	c.mark.Replicated = min(c.mark.Replicated, r.From)
 	c.out.rewind(r.Received)
 	c.link = o.link
+	c.s.processes.join(o.link, r.Process)
 	c.progressed = time.Now()
 	o.sent = r.From
 	o.backlog = c.in.end

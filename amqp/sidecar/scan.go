@@ -32,11 +32,12 @@ type scan struct {
 	blocked     bool // as of the gathered frames
 	markBlocked bool // as of the mark
 	lost        string
+	suggested   string // the address of an exact.Move
 	closure     closure
 }
 
 // readNode passes a node's frames to the application, and returns why it has stopped. After a
-// timeout, it can be called again.
+// timeout or errMove, it can be called again.
 func (c *conn) readNode(l *link, x *scan) error {
 	for {
 		b := l.unread()
@@ -65,7 +66,10 @@ func (c *conn) readNode(l *link, x *scan) error {
 		if len(l.unread())+x.large.bytes+len(x.notes) > bufferBytes {
 			return c.badNode(l, "too much output without a mark")
 		}
-		if err := l.fill(c.linkTimeout); err != nil {
+		if x.suggested != "" {
+			return errMove
+		}
+		if err := c.awaitNode(l); err != nil {
 			return err
 		}
 	}
@@ -181,6 +185,11 @@ func (c *conn) scanExtension(l *link, x *scan, kind exact.Kind, f *wire.Frame) (
 		notice := exact.Notice{Of: kind}
 		ok = exact.Decode(f, &notice)
 		x.lost = notice.Reason
+		return ok
+	case exact.KindMove:
+		var move exact.Move
+		ok = exact.Decode(f, &move)
+		x.suggested = move.Address
 		return ok
 	case exact.KindDiscarded:
 		x.refused++

@@ -33,6 +33,7 @@ type Sidecar struct {
 	resumes chan struct{} // has an element for each resume in progress
 
 	results       results
+	processes     processes
 	closedSockets closedSockets
 
 	released, parting atomic.Int64  // the connections with these flags of ending
@@ -77,6 +78,7 @@ func New(o Options) (*Sidecar, error) {
 	s := &Sidecar{o: o, resumes: make(chan struct{}, concurrentResumes), conns: map[*conn]bool{}, generations: map[string]generation{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.closed.byVhost = map[string][]*conn{}
+	s.processes.byID = map[string]*process{}
 	s.closed.all = map[*conn]generation{}
 	s.memory = newMemory(o.MemoryLimit)
 	s.report.log = o.Logger

@@ -33,6 +33,7 @@ type exactInput struct {
 	leased     bool
 	resumed    bool
 	recovering bool
+	quiet      bool // the client has asked for fewer frames
 	changed    bool // the next submit needs an entry.Advance
 	inFrame    bool // stays set after a panic
 
@@ -76,12 +77,18 @@ func (r *receiver) exactFrame(f *wire.Frame, last bool) {
 	x := r.exact
 	id := frameMethod(f)
 	x.justEarly = false
-	switch {
+	if x.quiet && f.Type != wire.FrameHeartbeat { // the client now waits for marks, and some are sent only with heartbeats
+		r.setPace(0)
+	}
+	switch kind := exact.KindOf(f); {
 	case r.phase != running || f.Type == wire.FrameHeartbeat || (f.Channel == 0 && id == wire.IDConnectionClose):
 		r.handle(f)
 		return
-	case exact.KindOf(f) == exact.KindReceipt:
+	case kind == exact.KindReceipt:
 		r.takeReceipt(f, last)
+		return
+	case kind == exact.KindPace && x.leased:
+		r.takePace(f)
 		return
 	}
 	x.changed = true
@@ -156,6 +163,15 @@ func (r *receiver) takeReceipt(f *wire.Frame, last bool) {
 	if x.leased {
 		r.updateLease()
 	}
+}
+
+func (r *receiver) takePace(f *wire.Frame) {
+	var pace exact.Pace
+	if !exact.Decode(f, &pace) {
+		r.refused(0, refuse(core.CodeSyntaxError, 0, "malformed pace of an exact session"))
+		return
+	}
+	r.setPace(pace.Seconds)
 }
 
 // settleStreamsAgain gives the stream consumers a settlement whose commands are applied already.

@@ -125,9 +125,10 @@ func (r *receiver) openExact(ok *wire.ConnectionOpenOk) {
 	if state.Leased {
 		more = exact.ResumedV2{
 			Name: g.request.Name, Ticket: g.request.Ticket(), Leased: true, Redoes: r.exact.redo != nil, Released: state.Released,
+			Process: r.opts.Process,
 		}
 		r.random = r.exact.seededNames(g.Seed)
-		r.world.Heartbeats(cmp.Or(r.heartbeat, sidecarHeartbeat), exactHeartbeat)
+		r.setPace(0)
 	}
 	out.hosts = hosts
 	out.currentHosts = func() []string { return r.opts.SiteHosts(secure) }
@@ -148,6 +149,12 @@ func (r *receiver) openExact(ok *wire.ConnectionOpenOk) {
 	g.requests = nil
 	g.request.Resumption = nil
 	r.FlowChanged()
+}
+
+// setPace sets the longest time between two frames for a leased session; see exact.Pace.
+func (r *receiver) setPace(seconds uint16) {
+	r.exact.quiet = seconds > 1
+	r.world.Heartbeats(cmp.Or(r.heartbeat, sidecarHeartbeat), time.Duration(max(seconds, 1))*exactHeartbeat)
 }
 
 // restore rebuilds the receiver's state from the state machine's, and returns the sender's.

@@ -129,3 +129,42 @@ func TestSidecarCrowd(t *testing.T) {
 	t.Logf("pause: %v at another node (error: %v), and %v more until %d connections had resumed",
 		own, ownErr, time.Since(killed)-own, count)
 }
+
+// TestSidecarIdleConnections compares the nodes' CPU time for idle connections, directly and behind a sidecar.
+func TestSidecarIdleConnections(t *testing.T) {
+	count, settle, period := 10, time.Duration(0), time.Second
+	if *measuring {
+		count, settle, period = 3000, 20*time.Second, time.Minute
+	}
+	if *measuring && !wanted("sidecar") {
+		return
+	}
+	measure := func(t *testing.T, protected bool) (cores float64) {
+		c := harness.Start(t, harness.Options{Nodes: 3, Direct: true, Args: []string{"--groups", "1"}})
+		urls := []string{c.Node(1).URL(), c.Node(2).URL(), c.Node(3).URL()}
+		if protected {
+			sidecar := harness.StartSidecar(t, c.Node(1).AMQP, "--to", c.Node(2).AMQP, "--to", c.Node(3).AMQP)
+			urls = []string{sidecar.URL()}
+		}
+		for i := range count {
+			shapeClient{shapeTarget: shapeTarget{url: urls[i%len(urls)]}, t: t}.connect()
+		}
+		used := func() (sum time.Duration) {
+			for id := 1; id <= 3; id++ {
+				cpu, err := c.Node(id).CPU()
+				must(t, err)
+				sum += cpu
+			}
+			return sum
+		}
+		time.Sleep(settle)
+		before := used()
+		time.Sleep(period)
+		return (used() - before).Seconds() / period.Seconds()
+	}
+	var direct, protected float64
+	t.Run("direct", func(t *testing.T) { direct = measure(t, false) })
+	t.Run("protected", func(t *testing.T) { protected = measure(t, true) })
+	t.Logf("%d idle connections take %.1f%% of a core directly, and %.1f%% behind a sidecar: ratio %.2f",
+		count, 100*direct, 100*protected, protected/direct)
+}

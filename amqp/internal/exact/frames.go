@@ -45,6 +45,8 @@ const (
 	KindNote
 	KindDiscarded
 	KindReach
+	KindPace
+	KindMove
 )
 
 // Frame is a method of the extension.

@@ -46,6 +46,9 @@ var samples = []Frame{
 	&Requests{Channel: 1, Unanswered: 300, Closed: 2},
 	&Note{Channel: 2, Source: "consumer", NoAck: true, FirstTag: 3, Numbers: []uint64{300, 4}},
 	&Note{Get: true},
+	&Resumed{ResumedV2: ResumedV2{Process: "process"}},
+	&Pace{Seconds: 300},
+	&Move{Address: "a:5672"},
 }
 
 // Sidecars and nodes of different releases exchange these frames.

@@ -50,6 +50,8 @@ type ResumedV2 struct {
 	Leased   bool   // the session follows version 2
 	Redoes   bool   // a promotion has lost some of its history, which the resent input repeats
 	Released bool   // its lease has ended while it held something; Recovering is set too
+
+	Process string // the same for all connections to one running node; see Pace
 }
 
 func (x *ResumedV2) code(c *Coder) {
@@ -57,6 +59,9 @@ func (x *ResumedV2) code(c *Coder) {
 		c.Text(&x.Name)
 		c.Text(&x.Ticket)
 		c.Flags(&x.Leased, &x.Redoes, &x.Released)
+	}
+	if c.Optional(x.Process != "") {
+		c.Text(&x.Process)
 	}
 }
 
@@ -115,6 +120,24 @@ func (x *Reach) code(c *Coder) {
 	c.Numbers(&x.Client)
 	c.Text(&x.Reached)
 }
+
+// Pace lets the broker send an idle connection fewer frames, until the client's next frame other than a heartbeat.
+type Pace struct {
+	Seconds uint16 // the longest time between two frames; 0 means 1
+}
+
+// Kind implements Frame.
+func (*Pace) Kind() Kind { return KindPace }
+
+func (x *Pace) code(c *Coder) { Small(c, &x.Seconds) }
+
+// Move suggests that the client resumes at another node. The connection continues if the client ignores it.
+type Move struct{ Address string }
+
+// Kind implements Frame.
+func (*Move) Kind() Kind { return KindMove }
+
+func (x *Move) code(c *Coder) { c.Text(&x.Address) }
 
 // Note names the messages of deliveries with consecutive tags. The client adds it to its input unchanged, so a
 // promoted standby that lacks the deliveries finds it before their acknowledgements.

@@ -72,7 +72,7 @@ func (n *Node) openClients() error {
 			SiteHosts:       n.sitemap.Hosts,
 			Replicated:      n.sitemap.Replicated,
 			Slow:            func() bool { return n.avoided(n.cfg.NodeID) },
-			Unavailable:     func() bool { return n.Stopping() || n.mover.Drained() != nil || n.site.RefusesAll() },
+			Unavailable:     n.unavailable,
 			Deployment:      n.sitemap.Deployment,
 			Ticket: func(text string, peer net.Addr) (*auth.Identity, error) {
 				return n.logins.Ticket(text, peer, holders.Stub)
@@ -139,4 +139,9 @@ func (n *Node) VhostHome(name string) (session.Home, bool) {
 func (n *Node) readableHome(name string) (session.Home, bool) {
 	home, ok := n.VhostHome(name)
 	return fragments.Readable(n.groups, home), ok
+}
+
+// unavailable reports whether the node would refuse every client.
+func (n *Node) unavailable() bool {
+	return n.Stopping() || n.mover.Drained() != nil || n.site.RefusesAll()
 }

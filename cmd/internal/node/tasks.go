@@ -58,6 +58,7 @@ func (n *Node) startTasks() error {
 		n.letters.Task(),
 		n.pulls.Task(),
 		n.yieldTask(),
+		n.crowdTask(),
 		upkeep.SilenceTask(n.groups),
 		upkeep.ConsumerTimeoutTask(n.groups, func() float64 { return n.o.Live.Now().ConsumerTimeoutSeconds }, n.log),
 		upkeep.QuotasTask(n.groups, func() entry.Quotas { return n.o.Live.Now().Quotas() }, n.log),

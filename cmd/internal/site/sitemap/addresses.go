@@ -77,6 +77,10 @@ func (s *Service) heard() wire.ClientAddresses {
 func (s *Service) keepAddresses(members []uint64, reports map[uint64]report) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	for id, r := range s.reports {
+		r.Clients = nil // a member that does not answer must get no connections
+		s.reports[id] = r
+	}
 	maps.Copy(s.reports, reports)
 	maps.DeleteFunc(s.reports, func(id uint64, _ report) bool { return !slices.Contains(members, id) })
 }

@@ -1,5 +1,6 @@
 // Package sitemap knows what sidecars need to know about both sites: the nodes' client addresses, and how much
-// of each group's log the standbys have. The sites exchange their addresses in the heartbeats of replication.
+// of each group's log the standbys have. It also finds idle members for the connections of a crowded node.
+// The sites exchange their addresses in the heartbeats of replication.
 // A standby may contact only some nodes, so each node also asks the other members.
 //
 // Guarantees: Replicated never exceeds a position that each known standby has reported, and never blocks. It

@@ -30,6 +30,7 @@ type report struct {
 	Own      wire.ClientAddresses `json:"own"`
 	Heard    wire.ClientAddresses `json:"heard"` // of other sites
 	Standbys Positions            `json:"standbys"`
+	Clients  *int                 `json:"clients,omitempty"` // nil unless the node wants more
 }
 
 // Positions has the last entries that standbys have stored, by the standby's name and the group.
@@ -50,6 +51,7 @@ type Options struct {
 type Service struct {
 	o          Options
 	positions  atomic.Pointer[Positions] // nil while unknown
+	clients    atomic.Pointer[int]       // see report
 	used       atomic.Bool               // by a session since the last step
 	idle       atomic.Bool
 	deployment atomic.Value
@@ -65,7 +67,7 @@ type Service struct {
 func New(o Options) *Service {
 	s := &Service{o: o, woken: task.NewSignal(), reports: map[uint64]report{}}
 	reportMethod.Serve(o.Groups.Peers(), func(peer.None) report {
-		return report{Own: o.Node(), Heard: s.heard(), Standbys: o.Standbys()}
+		return report{Own: o.Node(), Heard: s.heard(), Standbys: o.Standbys(), Clients: s.clients.Load()}
 	})
 	return s
 }

@@ -3,6 +3,9 @@ package sitemap
 import (
 	"fmt"
 	"math"
+	"math/rand/v2"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -41,5 +44,39 @@ func TestTheAddressesOfOtherSitesAreCheckedAndLimited(t *testing.T) {
 	}
 	if got := s.heard().Plain; len(s.sites) != keptSites || len(got) != addressesPerSite || got[0] != "b:0" {
 		t.Errorf("%d sites with %q", len(s.sites), got)
+	}
+}
+
+// The reports are one round old, as they are at a running node.
+func TestCrowdedNodesReachABalanceWithoutOvershooting(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 500 {
+		counts := make([]int, 2+random.IntN(5))
+		for i := range counts {
+			counts[i] = random.IntN(2) * random.IntN(1+random.IntN(3000))
+		}
+		initial, reported := slices.Clone(counts), slices.Clone(counts)
+		gained := make([]bool, len(counts))
+		for range 100 {
+			reports := []report{{}} // a member that is not fit
+			for i, count := range reported {
+				reports = append(reports, report{Own: wire.ClientAddresses{Plain: []string{strconv.Itoa(i)}}, Clients: &count})
+			}
+			reported = slices.Clone(counts)
+			for from, open := range reported {
+				for _, target := range relief(open, slices.Clone(reports), 100) {
+					to, _ := strconv.Atoi(target.Plain[0])
+					if gained[from] {
+						t.Fatalf("from %v, node %d has first got connections, and then given some away", initial, from)
+					}
+					gained[to] = true
+					counts[from]--
+					counts[to]++
+				}
+			}
+		}
+		if countMin, countMax := slices.Min(counts), slices.Max(counts); countMax >= 2*countMin && countMax >= countMin+crowdGap {
+			t.Fatalf("%v has become %v", initial, counts)
+		}
 	}
 }

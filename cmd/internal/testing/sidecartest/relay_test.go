@@ -23,6 +23,7 @@ const (
 	idResumed wire.ID = 0xF000<<16 | 4
 	idMark    wire.ID = 0xF000<<16 | 5
 	idNote    wire.ID = 0xF000<<16 | 11
+	idMove    wire.ID = 0xF000<<16 | 15
 )
 
 var versionAndSeed = regexp.MustCompile(`\x02\x1a[A-Z2-7]{26}`)
@@ -31,7 +32,8 @@ var versionAndSeed = regexp.MustCompile(`\x02\x1a[A-Z2-7]{26}`)
 type verdict int
 
 const (
-	pass verdict = iota
+	pass        verdict = iota
+	suggestMove         // a suggestion to move to link.twin precedes the frame
 	discard
 	cutBefore
 	cutWithin
@@ -58,6 +60,7 @@ type link struct {
 	relay       *relay
 	read, ready []byte
 	cut         bool
+	twin        string // another address of the same node
 
 	session string
 	open    bool
@@ -134,7 +137,7 @@ func (l *link) decide(f *wire.Frame, up bool) (v verdict) {
 	}
 	r.recent = append(r.recent[max(len(r.recent)-60, 0):], checked{up, f.Channel, methodOf(f), v})
 	l.follow(f, up)
-	if v != pass {
+	if v > suggestMove {
 		if r.broken == nil {
 			r.broken = map[string]bool{}
 		}
@@ -181,6 +184,10 @@ func (l *link) filter(b []byte, up bool) (passed, rest []byte, cut bool) {
 			return passed, b, false
 		}
 		v := l.decide(&f, up)
+		if v == suggestMove {
+			passed = appendMove(passed, l.twin)
+			v = pass
+		}
 		passed = append(passed, b[:map[verdict]int{pass: n, cutWithin: n / 2, cutAfter: n}[v]]...)
 		if v >= cutBefore {
 			return passed, nil, true
