@@ -84,3 +84,29 @@ func TestARollbackReturnsDeliveriesInTheirOrder(t *testing.T) {
 		}
 	}
 }
+
+func TestATransactionSettlesNoDeliveryOfALaterLink(t *testing.T) {
+	_, m, address := serve(t, nil)
+	fill(t, address, "q", 1)
+	c := connectRaw10(t, address, opened()).begin()
+	c.coordinates(0)
+	id := c.declare(0, 0)
+	c.consumes(1, "q")
+	c.credit(1, 0, 1, nil)
+	c.delivery()
+	accepts := terminus(&wire.TransactionalState{TransactionID: id, Outcome: terminus(&wire.Accepted{})})
+	c.send(0, &wire.Disposition{Receiver: true, Settled: true, State: accepts})
+	c.send(0, &wire.Detach{Handle: 1, Closed: true})
+	expect[wire.Detach](c)
+	c.consumes(1, "q") // the same name gives it the same channel
+	c.credit(1, 0, 1, nil)
+	c.delivery()
+	if d := c.control(0, 1, &wire.Discharge{TransactionID: id}); !wire.Is(d.State, wire.CodeRejected) {
+		t.Errorf("the commit is answered by %+v", d)
+	}
+	c.send(0, &wire.Detach{Handle: 1, Closed: true})
+	expect[wire.Detach](c)
+	if q, _ := m.look().Queue("/", "q"); q.Ready != 1 {
+		t.Error("the commit has removed a delivery that the client has not settled")
+	}
+}

@@ -3,7 +3,9 @@ package amqp_test
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"net"
+	"sync/atomic"
 	"testing"
 
 	amqp10 "github.com/Azure/go-amqp"
@@ -100,12 +102,61 @@ func TestDeliveriesOutliveTheirConnection(t *testing.T) {
 	}
 }
 
-// The broker must not announce its hosts. Qpid JMS would replace its configured addresses with
-// them, and could not fail over to a standby.
-func TestAClientKeepsTheAddressesThatItWasGiven(t *testing.T) {
-	_, _, address := serve(t, func(o *amqp.Options) { o.Endpoint.Hosts = func() []string { return []string{"a:1", "b:2"} } })
-	_, conn, _, _ := resume10(t, address, "mine")
-	if list, told := conn.Properties()["failover-server-list"]; told {
-		t.Errorf("it is told of %v", list)
+func TestANamedSessionGetsItsDynamicQueueBack(t *testing.T) {
+	_, _, address := serve(t, nil)
+	attach := func(name, link string) (context.Context, *amqp10.Receiver, net.Conn) {
+		ctx, _, session, nc := resume10(t, address, name)
+		return ctx, receiver10(t, ctx, session, "", &amqp10.ReceiverOptions{Name: link, DynamicAddress: true}), nc
+	}
+	_, first, nc := attach("mine", "replies")
+	_ = nc.Close()
+	ctx, server := dial10(t, address)
+	if err := sender10(t, ctx, server, first.Address()).Send(ctx, amqp10.NewMessage([]byte("reply")), nil); err != nil {
+		t.Fatal(err)
+	}
+	ctx, second, _ := attach("mine", "replies")
+	if m, err := second.Receive(ctx, nil); err != nil || string(m.GetData()) != "reply" {
+		t.Errorf("%s has %v and %v; the first address was %s", second.Address(), m, err, first.Address())
+	}
+	for _, other := range [][2]string{{"yours", "replies"}, {"mine", "events"}} {
+		if _, r, _ := attach(other[0], other[1]); r.Address() == first.Address() {
+			t.Errorf("%v has the same address", other)
+		}
+	}
+}
+
+// Qpid JMS replaces its configured addresses with the broker's, so a list that it cannot use would cost it the standby.
+func TestOnlyAClientThatUsesAnAnnouncedAddressGetsTheFailoverList(t *testing.T) {
+	var own string
+	var hasStandby atomic.Bool
+	_, _, address := serve(t, func(o *amqp.Options) {
+		o.Endpoint.SiteHosts = func(bool) []string { return []string{own, "standby:5672"} }
+		o.Endpoint.HasOtherSite = hasStandby.Load
+	})
+	_, port, _ := net.SplitHostPort(address)
+	own = "node:" + port
+	listFor := func(host string) any {
+		nc, err := net.Dial("tcp", address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		conn, err := amqp10.NewConn(t.Context(), nc, &amqp10.ConnOptions{HostName: host})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		return conn.Properties()["failover-server-list"]
+	}
+	if list := listFor("node"); list != nil {
+		t.Errorf("without a standby: %v", list)
+	}
+	hasStandby.Store(true)
+	if list := listFor("balancer"); list != nil {
+		t.Errorf("behind a balancer: %v", list)
+	}
+	want := "[map[hostname:node network-host:node port:" + port + " scheme:amqp] " +
+		"map[hostname:standby network-host:standby port:5672 scheme:amqp]]"
+	if got := fmt.Sprint(listFor("node")); got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }

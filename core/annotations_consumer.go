@@ -117,6 +117,9 @@ func (remarkTable) load(m *Machine, t table, c *rowCoder) bool {
 
 func (m *Machine) applyModify(x *entry.Modify) {
 	if h, what := m.meant(&x.Settle); h != nil {
+		if h.session.mustRequeue(x.Outcome) {
+			what.Outcome = uint8(entry.Released)
+		}
 		m.settleInSlices(h, &what, x.Until, x.Remarks)
 	}
 }

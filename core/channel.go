@@ -371,7 +371,7 @@ func (m *Machine) refuseAs(h *channel, kind entry.Kind, code Code, text string, 
 	}
 	s := h.session
 	if s.leased() && s.recovers(kind) {
-		m.diverge(s, text).Active = kind == entry.KindPublish
+		m.diverge(s, text).Active = kind == entry.KindPublish || (kind == entry.KindDischarge && len(h.Pending) > 0)
 	}
 	if h.ignoresRefusal(kind) {
 		m.dropParts(h)

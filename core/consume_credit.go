@@ -78,7 +78,8 @@ func (h *channel) waiting() (ready uint32, none bool) {
 	for _, c := range h.consumers {
 		n := c.queue.readyFor(c) + int(c.Owed)
 		ready += uint32(n)
-		if n > 0 && !h.exhausted() && c.windowed() && !c.credit() && !c.paused() && !c.suspended() {
+		unwritten := c.windowed() || (h.session.exact() && h.session.transcript.stalls())
+		if n > 0 && !h.exhausted() && unwritten && !c.credit() && !c.paused() && !c.suspended() {
 			none = false
 		}
 	}

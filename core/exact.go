@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -91,6 +92,14 @@ func (m *Machine) applyAttachExact(x *entry.AttachLeased, leased bool) {
 		m.refuseAttach(&x.Attach, code, text)
 		return
 	}
+	var c client
+	if leased {
+		c = client{ClientID: x.ClientID, Sole: x.Sole, Parent: x.Parent}
+	}
+	if v.clientIDTaken(c, cmp.Or(s, named)) {
+		m.refuseAttach(&x.Attach, CodePreconditionFailed, v.clientIDText())
+		return
+	}
 	if s != nil {
 		m.thaw(s, &x.AttachExact)
 	} else if s = m.createExact(v, named, x); s != nil {
@@ -107,7 +116,7 @@ func (m *Machine) applyAttachExact(x *entry.AttachLeased, leased bool) {
 	m.touch(t)
 	received := t.shared(&x.AttachExact)
 	resumption := m.encodeResumption(s, received, x.Generation < m.header.Generation)
-	m.finishAttach(s, client{}, x.Request).Record = resumption
+	m.finishAttach(s, c, x.Request).Record = resumption
 	from := len(m.unsealed)
 	m.resendEffects(t, received)
 	m.noteWrittenAtResume(s, m.unsealed[from:])

@@ -119,6 +119,12 @@ func (m *Machine) diverge(s *session, text string) *Effect {
 	return e
 }
 
+// mustRequeue reports whether a settlement requeues its messages, whatever its outcome. After a divergence, a job's
+// result may be missing. The dead-letter queue of a repeated rejection may be missing too, or full of newer messages.
+func (s *session) mustRequeue(o entry.Outcome) bool {
+	return s.exact() && (s.transcript.Diverged || (o&^entry.Settled != entry.Accepted && s.redoes()))
+}
+
 func (s *session) diverged() bool { return s.exact() && s.transcript.Diverged }
 
 func (m *Machine) applyReinstate(x *entry.Reinstate) {
@@ -168,6 +174,9 @@ func (m *Machine) reinstateKnown(h *channel, x *entry.Reinstate) {
 }
 
 func (m *Machine) skipTags(h *channel, last uint64) {
+	if h.Granted > 0 { // the client has counted those deliveries, and would take further ones for a breach of its credit
+		h.Given += last - h.LastTag
+	}
 	h.LastTag = last
 	h.flight.Loaded(last)
 	m.touch(h)

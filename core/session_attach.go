@@ -45,8 +45,7 @@ func (m *Machine) admitAttach(v *vhost, cmd *entry.AttachWill, c client) *sessio
 		return nil
 	}
 	if v.clientIDTaken(c, s) {
-		m.refuseAttach(x, CodePreconditionFailed,
-			"another connection to vhost '"+v.Name+"' has this client id: close it, or use another id")
+		m.refuseAttach(x, CodePreconditionFailed, v.clientIDText())
 		return nil
 	}
 	if s != nil && s.exact() {

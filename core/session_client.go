@@ -125,6 +125,20 @@ func (v *vhost) clientIDTaken(c client, own *session) bool {
 	return use.connections > 0 && (c.Sole || use.sole != nil)
 }
 
+func (v *vhost) clientIDText() string {
+	return "another connection to vhost '" + v.Name + "' has this client id: close it, or use another id"
+}
+
+// partOf returns the session with an id if it is a part of the same client as s, and otherwise nil. A sidecar names such
+// a part in a Discharge, and no node has checked that.
+func (m *Machine) partOf(s *session, id uint64) *session {
+	part := m.session[id]
+	if part == nil || part.Parent == 0 || part.vhost != s.vhost || part.principal() != s.principal() || part.ClientID != s.ClientID {
+		return nil
+	}
+	return part
+}
+
 // SoleClient returns the session that has a client id to itself, and its node, or zeros.
 func (m *Machine) SoleClient(vhost, clientID string) (session, node uint64) {
 	v := m.vhost[vhost]

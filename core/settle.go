@@ -14,16 +14,14 @@ func (m *Machine) applySettle(x *entry.Settle) {
 	if h == nil {
 		return
 	}
-	// The dead-letter queue of a repeated rejection may be missing, or full of newer messages.
-	rejectsAgain := x.Outcome != entry.Accepted && h.session.redoes()
 	if h.Tx {
-		if rejectsAgain {
+		if x.Outcome != entry.Accepted && h.session.redoes() {
 			m.noteUndelivered(h.session)
 		}
 		m.settleLater(h, &what, x.Outcome)
 		return
 	}
-	if rejectsAgain || h.session.diverged() { // after a divergence, the job's result may be missing
+	if h.session.mustRequeue(x.Outcome) {
 		what.Outcome = uint8(entry.Released)
 	}
 	if what.First == what.Last {

@@ -291,20 +291,27 @@ func (t *traced) step(kind StepKind, queue uint32) Step {
 
 // published reports the outcome of a traced publish.
 func (m *Machine) published(h *channel, p *publication, number uint64, cause Trouble) {
-	t := p.traced
+	m.tellPublished(h, p.traced, p.cmd.Record, Step{Number: number, Queues: uint32(len(p.routes)), Trouble: cause})
+}
+
+// tellPublished completes and reports the step of a publish. Its span shows the record's names.
+func (m *Machine) tellPublished(h *channel, t *tracing, record []byte, x Step) {
+	s := h.session
 	if m.replaying {
-		m.replicated(h.session.vhost, number, t)
+		m.replicated(s.vhost, x.Number, t)
 		return
 	}
-	s := h.session
-	step := m.tell(s.Node, Step{Kind: StepPublished, Trace: t.Trace, Vhost: s.vhost.Name, Number: number, Origin: cmp.Or(t.Origin, number),
-		Queues: uint32(len(p.routes)), Trouble: cause})
+	x.Kind = StepPublished
+	x.Trace = t.Trace
+	x.Vhost = s.vhost.Name
+	x.Origin = cmp.Or(t.Origin, x.Number)
+	step := m.tell(s.Node, x)
 	if step == nil {
 		return
 	}
 	list := m.effectsOf(s)
 	*list = append(*list, Effect{Kind: EffectPublished, Channel: h.Number, Session: s.ID, Epoch: s.Epoch, Node: s.Node,
-		Content: Content{Number: number, Size: uint32(len(p.cmd.Record)), Record: p.cmd.Record, Extra: &Extra{Step: step}}})
+		Content: Content{Number: x.Number, Size: uint32(len(record)), Record: record, Extra: &Extra{Step: step}}})
 }
 
 // tries counts one more delivery of a message by a queue.

@@ -33,7 +33,8 @@ type pending struct {
 	Token       token
 	Annotated   bool
 	Annotations annotationsRow
-	Key         *pendingKey // nil unless the message can be deduplicated
+	Key         *pendingKey   // nil unless the message can be deduplicated
+	Trace       *pendingTrace // nil unless the message is traced
 
 	GroupDigests []uint64 // keyedMessage.digests; empty unless one of its queues has message groups
 }
@@ -46,7 +47,14 @@ func (p *pending) code(c *rowCoder) {
 	keyed := p.Key != nil
 	grouped := len(p.GroupDigests) > 0
 	scheduled := p.Due != 0
-	c.booleans(&p.Mandatory, &p.Lowest, &keyed, &grouped, &scheduled)
+	traced := p.Trace != nil
+	c.booleans(&p.Mandatory, &p.Lowest, &keyed, &grouped, &scheduled, &traced)
+	if traced {
+		if !c.encoding {
+			p.Trace = &pendingTrace{}
+		}
+		p.Trace.code(c)
+	}
 	if scheduled {
 		c.i64(&p.Due)
 	}
@@ -193,6 +201,7 @@ func (m *Machine) pendingOf(h *channel, p *publication) pending {
 		Due:       p.due,
 		Body:      p.body,
 		Key:       m.pendingKeyOf(v, p),
+		Trace:     m.pendingTraceOf(p),
 	}
 	x.GroupDigests = m.digestsOf(v, p)
 	x.Routes = slices.Grow(x.Routes, len(p.routes))
@@ -346,9 +355,11 @@ func (m *Machine) commitPublish(h *channel, p *pending, room *int) {
 	if !refused {
 		m.concludeKey(v, key, len(to.routes)+len(to.held))
 	}
+	traced := p.Trace.atCommit(v, p.Wait > 0)
 	if p.Wait > 0 && !refused {
-		m.commitDelays(h.session, p, to.held)
+		m.commitDelays(h.session, p, to.held, traced)
 		if len(to.routes) == 0 {
+			m.committed(h, p, traced, 0, 0, "")
 			m.remember(h.session, &p.Token)
 			m.live.remove(uint64(p.Loc), p.Size)
 			m.live.removeParts(p.Parts)
@@ -359,9 +370,11 @@ func (m *Machine) commitPublish(h *channel, p *pending, room *int) {
 	m.touch(v)
 	r := ready.Ref{Number: v.Messages, Loc: uint64(p.Loc), Size: p.Size}
 	x := messageMeta{rank: rank{p.Priority, p.Lowest}, ttl: p.TTL, due: p.Due, body: p.Body, key: key, keys: v.keysOfPending(p)}
-	with := sideData{parts: p.Parts, annotations: p.Annotations.inQueues(p.Wait)}
+	with := sideData{parts: p.Parts, annotations: p.Annotations.inQueues(p.Wait), tracing: traced}
+	queues, cause := len(to.routes), Trouble("")
 	switch {
 	case refused:
+		queues, cause = 0, TroubleQueueFull
 		m.noteFullQueue(h.session)
 		m.turnAway(v, to.routes, r, &x, with)
 	case len(to.routes) > 0:
@@ -378,10 +391,12 @@ func (m *Machine) commitPublish(h *channel, p *pending, room *int) {
 		if !p.Mandatory {
 			h.session.counters().Dropped++
 		} else {
+			cause = TroubleNoRoute
 			m.giveReturn(h, m.contentOf(v, &r), p.Parts)
 		}
 		m.live.removeParts(p.Parts)
 	}
+	m.committed(h, p, traced, r.Number, queues, cause)
 	m.live.remove(r.Loc, r.Size)
 }
 
@@ -403,11 +418,11 @@ func (m *Machine) destinationsAtCommit(v *vhost, p *pending) (to destinations) {
 }
 
 // commitDelays stores a committed message at each of its delayed exchanges.
-func (m *Machine) commitDelays(s *session, p *pending, exchanges []string) {
+func (m *Machine) commitDelays(s *session, p *pending, exchanges []string, traced *tracing) {
 	for _, exchange := range exchanges {
 		m.live.add(uint64(p.Loc), p.Size)
 		m.live.addParts(p.Parts)
-		m.addDelay(s.vhost, delayedRow{
+		row := delayedRow{
 			Until:       m.header.Stamp + p.Wait,
 			Loc:         p.Loc,
 			Size:        p.Size,
@@ -417,7 +432,11 @@ func (m *Machine) commitDelays(s *session, p *pending, exchanges []string) {
 			Parts:       p.Parts,
 			Annotations: p.Annotations,
 			Skips:       s.vhost.carried(s.Barred),
-		})
+		}
+		if traced != nil {
+			row.tracing = *traced
+		}
+		m.addDelay(s.vhost, row)
 	}
 }
 

@@ -13,6 +13,9 @@ func (m *Machine) applyDischarge(x *entry.Discharge) {
 		return
 	}
 	settles, text := m.settles(h.session, x.Settled)
+	if text == "" && len(settles) > 0 && h.session.diverged() { // the results of these jobs may be missing
+		text = voidCommitText
+	}
 	if text == "" {
 		text = m.obstacle(h)
 	}
@@ -21,6 +24,11 @@ func (m *Machine) applyDischarge(x *entry.Discharge) {
 		return
 	}
 	m.commit(h)
+	for i := range settles {
+		if x := &settles[i]; h.session.mustRequeue(entry.Outcome(x.Outcome)) {
+			x.Outcome = uint8(entry.Released)
+		}
+	}
 	m.dischargeSettlements(h.session.vhost, settles)
 	m.reply(h, entry.KindDischarge, false)
 }
@@ -46,7 +54,9 @@ func (m *Machine) settles(of *session, b []byte) (list []settledOn, text string)
 		}
 		b = rest
 		s := of
-		if x.Session != 0 {
+		if x.Session != 0 && of.exact() {
+			s = m.partOf(of, x.Session)
+		} else if x.Session != 0 {
 			s = m.sessionOf(&x.Ref)
 		}
 		var on *channel

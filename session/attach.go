@@ -28,7 +28,8 @@ type Attach struct {
 	// Own marks the broker's own session, which has no permission checks, counts or limits.
 	Own bool
 	// Part requests a named session for a part of a connection, regardless of properties and
-	// policies. It counts towards the vhost's connection limit, but not the user's.
+	// policies. It counts towards the vhost's connection limit, but not the user's, unless it is exact:
+	// such a part has a socket of its own.
 	Part *Part
 	// Subscriber requests a subscriber session, regardless of properties and policies.
 	Subscriber *Subscriber
@@ -103,7 +104,7 @@ func (b *Broker) attach(ctx context.Context, a Attach, e Endpoint, client bool) 
 		}
 	}
 	if !a.Own {
-		if err := b.enter(s, a.Part != nil); err != nil {
+		if err := b.enter(s, a.Part != nil && a.Exact == nil); err != nil {
 			return nil, err
 		}
 	}

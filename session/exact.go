@@ -82,6 +82,8 @@ func (b *Broker) chooseExact(ctx context.Context, a Attach, s *Session) error {
 		x.Unprotected = "the vhost has several fragments"
 	case early != nil:
 		x.Unprotected = "the cluster's upgrade is not finalized"
+	case !x.Leased && a.Client != nil:
+		x.Unprotected = "the cluster's upgrade is not finalized"
 	case !x.Leased && (err != nil || own.Key != ""):
 		x.Unprotected = "the application asks for a named session, and the cluster or the sidecar is not upgraded"
 	}
@@ -90,6 +92,8 @@ func (b *Broker) chooseExact(ctx context.Context, a Attach, s *Session) error {
 		x.session = s
 	} else if x.Resumes {
 		return &Error{Code: core.CodeNotFound, Text: "the session cannot continue: " + x.Unprotected}
+	} else if a.Client != nil { // a tunnel has no other kind of session, so its sidecar must forward the connection
+		return &Error{Code: core.CodeNotImplemented, Text: x.Unprotected}
 	}
 	return nil
 }
@@ -101,6 +105,7 @@ func (b *Broker) attachExact(ctx context.Context, a Attach, s *Session) error {
 	x.Command.Attach = entry.Attach{Vhost: s.vhost, VhostID: s.home.ID, User: s.user, Connection: s.connection, Expiry: exactExpirySeconds}
 	err := b.nameExact(a, s)
 	if err == nil {
+		x.Command.AttachClient = *s.identify(a, x.Command.Attach)
 		err = x.attach(ctx)
 	}
 	// A superseded process must not try again, although its refusal has the code of a temporary one.

@@ -173,6 +173,15 @@ func (s *Session) Impersonates() bool {
 	return (s.access != nil && s.access.Tagged("impersonator")) || (s.dedup != nil && s.dedup.bridge && s.administers())
 }
 
+// MaySee reports whether the user has any permission for a queue or an exchange, as a passive declare requires. kind is
+// auth.Queue or auth.Exchange.
+func (s *Session) MaySee(kind, name string) bool {
+	if len(name) > nameBytesMax && !s.exists(object{kind, name}) { // such a name must not reach the patterns' cache
+		return false
+	}
+	return s.access == nil || s.access.May(auth.Any, kind, name) == ""
+}
+
 // Forbids returns why the user may not publish a message, or "" if the user may. It is for
 // endpoints that reject a single message without closing the channel.
 func (s *Session) Forbids(rec *message.Record) string {

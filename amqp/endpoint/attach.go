@@ -8,9 +8,13 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/sasl"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/session"
 	"github.com/understudy-mq/understudy/session/auth"
 )
+
+// remoteSession is a Session of a front end that runs in a sidecar.
+type remoteSession interface{ ExcusesSilence() bool }
 
 var errLogin = errors.New("malformed login")
 
@@ -124,10 +128,18 @@ func (c *Conn) Attach(a session.Attach, about Info) (Session, error) {
 		c.opts.subscribers.awaitInput(key)
 	}
 	c.readers.protocol = a.Protocol
+	if trace, vhost := c.opts.Streamed, a.Vhost; trace != nil {
+		c.readers.trace = func(stream string, m message.Numbered) *core.Step { return trace(vhost, stream, m) }
+	}
 	e := c.endpointFor(&a)
 	s, err := c.attachUnlessRefused(a, e)
 	if err != nil {
 		return nil, err
+	}
+	if _, ok := s.(remoteSession); ok {
+		c.out.mu.Lock()
+		c.out.keepsRecords = true
+		c.out.mu.Unlock()
 	}
 	if a.Subscriber != nil {
 		c.subscriber = c.opts.subscribers.add(key, c)

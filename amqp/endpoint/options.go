@@ -154,6 +154,9 @@ type Options struct {
 	// Delivered is called for each traced message after it is written, and must not block. It is nil
 	// if tracing is off.
 	Delivered func(Delivery)
+	// Streamed returns the trace step for the delivery of a stream's message, or nil if that is not traced. It is nil
+	// if tracing is off.
+	Streamed func(vhost, stream string, m message.Numbered) *core.Step
 	// Context returns the traceparent header for a delivery whose publisher set none. If it is nil, no
 	// header is added.
 	Context func(*core.Step) string
@@ -165,6 +168,8 @@ type Options struct {
 	// SiteHosts returns the addresses of the nodes of this cluster and of the other sites, for clients with or
 	// without TLS. nil means Hosts, if HostsUseTLS fits.
 	SiteHosts func(secure bool) []string
+	// HasOtherSite reports whether SiteHosts includes another site. It may be nil.
+	HasOtherSite func() bool
 	// Replicated returns the last entry of a group that every standby is known to have, and math.MaxUint64 if
 	// there is no standby. It is called for every batch of an exact session's output. nil means no standby.
 	Replicated func(group uint64) (index uint64)

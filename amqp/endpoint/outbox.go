@@ -43,7 +43,8 @@ type Outbox struct {
 	records int // bytes of delivered records kept
 	answers int // bytes of all other events and notices
 
-	delivered uint64 // messages from queues, since the start
+	delivered    uint64 // messages from queues, since the start
+	keepsRecords bool   // the session cannot read them again, and limits them itself
 }
 
 // NewOutbox returns an empty Outbox.
@@ -118,7 +119,7 @@ func (o *Outbox) account(e *session.Event) {
 	}
 	o.delivered++
 	o.records += len(e.Record)
-	if o.records > recordsKeptBytes {
+	if o.records > recordsKeptBytes && !o.keepsRecords {
 		o.records -= len(e.Record)
 		e.Record = nil
 	}

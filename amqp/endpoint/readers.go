@@ -45,6 +45,8 @@ type Readers struct {
 	// lineage supplies the unique ids of a stream's messages. It is set only on a bridge's connection,
 	// before its first stream consumer starts.
 	lineage func(stream uint64) (core.Lineage, bool)
+	// trace is Options.Streamed for the connection's vhost. It is nil if tracing is off.
+	trace func(stream string, m message.Numbered) *core.Step
 
 	named    map[readerKey]*reader
 	turns    turns
@@ -356,6 +358,11 @@ func (r *Readers) Next() (events []session.Event, more bool, failed *session.Eve
 			e.Number = list[i].Offset
 			e.Size = uint32(len(list[i].Record))
 			e.Record = list[i].Record
+			if r.trace != nil {
+				if step := r.trace(x.stream, list[i]); step != nil {
+					e.Extra = &core.Extra{Step: step}
+				}
+			}
 			r.events = append(r.events, e)
 		}
 		if x.lineage != nil {

@@ -103,7 +103,8 @@ func (c *Conn) excusesSilence() bool {
 	if !c.attached || (s != nil && s.IsExact()) { // a sidecar sends heartbeats while it waits
 		return false
 	}
-	if c.withholds() && !c.mayBeHungConsumer() {
+	remote, isRemote := c.Session().(remoteSession)
+	if (c.withholds() && !c.mayBeHungConsumer()) || (isRemote && remote.ExcusesSilence()) {
 		*check = silenceCheck{}
 		return true
 	}

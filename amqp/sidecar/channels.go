@@ -46,7 +46,10 @@ func (x channels) noteInput(number uint16, id wire.ID, args []byte, offset, firs
 		h = new(channel)
 		x[number] = h
 	}
-	switch id {
+	if id == exact.KindDischarge.ID() {
+		h.open.settles = exact.Settles(id, args)
+	}
+	switch exact.CountsAs(id) {
 	case wire.IDBasicPublish:
 		if h.transacted && h.open.from == 0 {
 			h.open.from = offset
@@ -57,7 +60,7 @@ func (x channels) noteInput(number uint16, id wire.ID, args []byte, offset, firs
 	case wire.IDTxSelect:
 		h.transacted = true
 	case wire.IDTxCommit, wire.IDTxRollback:
-		h.endTransaction(id == wire.IDTxCommit, offset, first)
+		h.endTransaction(id != wire.IDTxRollback, offset, first)
 	case wire.IDChannelClose, wire.IDChannelCloseOk:
 		h.endTransaction(false, offset, first)
 		h.transacted = false

@@ -27,17 +27,18 @@ var errClosed = errors.New("the session has ended")
 // ending is the state of a connection's close. Whoever begins it, the node first gets all input, and then
 // connection.close.
 type ending struct {
-	closeFrame []byte // for the node; set when the input has ended
-	inputEnded time.Time
-	closeSent  bool
-	forwarded  bool      // the connection is open, and not protected
-	finished   bool      // the session has ended
-	parting    bool      // Sidecar.parting counts the connection
-	released   bool      // its input waits without its deliveries
-	stopping   bool      // Shutdown was called
-	wantsOk    bool      // the application has sent connection.close
-	dismissed  time.Time // when the application's last frame was queued
-	left       time.Time // when the application disconnected
+	closeFrame  []byte // for the node; set when the input has ended
+	inputEnded  time.Time
+	closeSent   bool
+	forwarded   bool      // the connection is open, and not protected
+	hasFrontEnd bool      // other connections carry its sessions
+	finished    bool      // the session has ended
+	parting     bool      // Sidecar.parting counts the connection
+	released    bool      // its input waits without its deliveries
+	stopping    bool      // Shutdown was called
+	wantsOk     bool      // the application has sent connection.close
+	dismissed   time.Time // when the application's last frame was queued
+	left        time.Time // when the application disconnected
 
 	copiedElsewhere bool // another deployment has got the publishes that were not stored
 
@@ -77,6 +78,7 @@ func (c *conn) stop() {
 	switch {
 	case c.forwarded: // the node must still get the input that the application has written
 		_ = c.app.SetReadDeadline(time.Now().Add(retryPause))
+	case c.hasFrontEnd: // the stop of those connections closes it
 	case c.ticker == nil: // the connection is not open
 		c.spawn(c.abort)
 	case !c.wantsOk:
@@ -163,6 +165,7 @@ func (c *conn) finish(err error) {
 		c.dismiss(closeOk())
 	}
 	c.finished = true
+	c.endQueries()
 	c.setParting(false)
 	c.releaseLargeInput()
 	c.changed.Broadcast()
@@ -250,6 +253,7 @@ func (c *conn) abort() {
 		return
 	}
 	c.over = true
+	c.endQueries()
 	c.setParting(false)
 	if c.ticker != nil {
 		c.ticker.Stop()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/internal/exact"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
+	v10 "github.com/understudy-mq/understudy/amqp/v10"
 	"github.com/understudy-mq/understudy/internal/longlock"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
@@ -42,6 +43,8 @@ type conn struct {
 	unanswered   []*link       // those whose hello may have taken the session
 	answered     bool          // the sidecar itself has sent connection.open-ok
 
+	opened atomic.Pointer[exact.Opened] // nil unless the connection is a tunnel
+
 	interrupted atomic.Bool // the report counts the connection as part of a failover
 
 	mu         sync.Mutex // never held during I/O
@@ -62,6 +65,7 @@ type conn struct {
 	over       bool
 	results    resultsView
 	channels   channels
+	queries    queries
 	in         inputLog
 	out        output
 	ending
@@ -96,9 +100,13 @@ func (c *conn) serve() {
 		}
 	}
 	header := string(c.app.unread()[:len(header091)])
+	if header == v10.Header || header == v10.HeaderSASL {
+		c.serveAMQP10()
+		return
+	}
 	if header != header091 && header != header09 {
 		if o, err := c.find(c.ctx, search{since: time.Now(), try: c.connectPlain}); err == nil {
-			c.forward(o)
+			c.forward(o, nil)
 		}
 		return
 	}
@@ -119,7 +127,7 @@ func (c *conn) serve() {
 	if o.resumed != nil {
 		c.protect(o)
 	} else {
-		c.forward(o)
+		c.forward(o, nil)
 	}
 }
 

@@ -1,7 +1,7 @@
-// Package sidecar hides Understudy's failovers from applications that use AMQP 0-9-1. It keeps the
-// application's connection open, and resumes its session at any node of the active site. The command
+// Package sidecar hides Understudy's failovers from applications that use AMQP 0-9-1 or 1.0. It keeps
+// the application's connection open, and resumes its session at any node of the active site. The command
 // "understudy sidecar" runs it for programs in any language. A Go program can pass [Sidecar.Dial] to
-// amqp091-go instead.
+// amqp091-go, or its result to go-amqp, instead.
 //
 // Guarantees: apart from a pause, the application sees a conversation that it could have had with one broker
 // that never failed. If that is impossible, the connection is closed with reply code 320 and the reason. The

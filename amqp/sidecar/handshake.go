@@ -120,7 +120,12 @@ func (c *conn) keepUnanswered(l *link) {
 // logIn performs the handshake up to connection.tune. It asks the application for the frames that it has not
 // sent yet.
 func (c *conn) logIn(o *opening) error {
-	if c.hello.Resumes && !o.capable {
+	missingTunnel := !o.tunnels && c.login.needsTunnel()
+	if missingTunnel && c.isOpening() {
+		o.unprotected = "the node's version cannot protect AMQP 1.0"
+		return nil
+	}
+	if missingTunnel || (c.hello.Resumes && !o.capable) {
 		return &closure{ConnectionClose: wire.ConnectionClose{ReplyText: "its version cannot resume a connection"}, resumable: true}
 	}
 	if err := c.askLogin(o.greeting.start); err != nil {
@@ -212,6 +217,9 @@ func (c *conn) open(o *opening) error {
 		if c.isOpening() && !o.unavailable {
 			c.awaitPredecessors()
 		}
+		if c.login.tunnel != nil {
+			frames = exact.Append(frames, c.login.tunnel)
+		}
 		frames = c.appendHello(frames, o.link)
 		silence = o.timeout
 	}
@@ -245,12 +253,15 @@ func (c *conn) awaitPredecessors() {
 func (c *conn) takeAnswer(o *opening, f *frame, refusal *closure) error {
 	var hosts exact.Hosts
 	var resumed exact.Resumed
+	var opened exact.Opened
 	unprotected := exact.Notice{Of: exact.KindUnprotected}
 	switch {
 	case exact.Decode(&f.Frame, &hosts):
 		c.s.nodes.learn(o.link, hosts.Addresses)
 	case exact.Decode(&f.Frame, &resumed):
 		o.resumed = &resumed
+	case exact.Decode(&f.Frame, &opened):
+		c.opened.Store(&opened)
 	case exact.Decode(&f.Frame, &unprotected):
 		o.unprotected = unprotected.Reason
 	case exact.KindOf(&f.Frame) == exact.KindRetry:

@@ -147,7 +147,7 @@ func (c *conn) takeInput() (more bool) {
 	return more
 }
 
-func isCommit(f *frame) bool { return f.id() == wire.IDTxCommit }
+func isCommit(f *frame) bool { return exact.CountsAs(f.id()) == wire.IDTxCommit }
 
 // noteInput follows a frame that is about to enter the input log at an offset. c.mu is held.
 func (c *conn) noteInput(f *frame, offset uint64) {
@@ -162,6 +162,7 @@ func (c *conn) noteInput(f *frame, offset uint64) {
 	}
 	c.in.abandonContent(f.Channel)
 	c.channels.noteInput(f.Channel, id, f.Payload[4:], offset, c.in.first)
+	id = exact.CountsAs(id)
 	if (id == wire.IDBasicCancel || id == wire.IDChannelClose) && !c.outage.IsZero() {
 		c.in.cancelled = offset + uint64(len(f.raw))
 	}
@@ -169,7 +170,7 @@ func (c *conn) noteInput(f *frame, offset uint64) {
 	case wire.IDBasicGet:
 		c.gets = true
 	case wire.IDBasicConsume:
-		c.noteConsumer(f.Payload[4:])
+		c.noteConsumer(f)
 	case wire.IDQueueDeclare, wire.IDQueueBind, wire.IDExchangeDeclare, wire.IDExchangeBind:
 		c.in.declared = offset + uint64(len(f.raw))
 	}
@@ -200,13 +201,13 @@ func (l *inputLog) noteIncomplete(f *frame) {
 	}
 }
 
-func (c *conn) noteConsumer(args []byte) {
+func (c *conn) noteConsumer(f *frame) {
 	if !c.consumes {
 		c.consumes = true
 		c.s.memory.consumers.Add(1)
 	}
 	var m wire.BasicConsume
-	if m.Decode(args) == nil && m.NoAck {
+	if f.id() == wire.IDBasicConsume && m.Decode(f.Payload[4:]) == nil && m.NoAck {
 		c.autoAcks = true
 		if tcp, ok := c.app.Conn.(*net.TCPConn); ok {
 			_ = tcp.SetWriteBuffer(autoAckSocketBytes) // fails only for a closed socket
@@ -333,7 +334,8 @@ func (c *conn) sendLater() {
 // the writes.
 func (c *conn) send(l *link) {
 	for first := true; c.link == l && l.broken == nil && !c.over; first = false {
-		if !first && l.sent >= max(c.in.requested, l.backlog) && c.closeFrame == nil && c.listens() && !c.receiptDue(l) {
+		unsent := l.sent < max(c.in.requested, l.backlog) || len(c.queries.unsent) > 0
+		if !first && !unsent && c.closeFrame == nil && c.listens() && !c.receiptDue(l) {
 			break
 		}
 		frames := c.nextWrite(l)
@@ -360,6 +362,7 @@ func (c *conn) nextWrite(l *link) (frames net.Buffers) {
 	}
 	frames, l.sent = c.in.appendFrom(frames, from, writeBytes)
 	frames = c.appendReceipt(frames, l)
+	frames = c.queries.appendUnsent(frames)
 	if !l.closeSent && l.sent == c.in.end && c.mayClose() {
 		frames = append(frames, c.closeFrame)
 		l.closeSent = true

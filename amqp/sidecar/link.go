@@ -50,6 +50,7 @@ type link struct {
 	site        string
 	version     int32 // of the exact resume
 	capable     bool  // the node has the exact resume
+	tunnels     bool  // it has tunnels
 	unavailable bool
 	slow        bool // the node asks for other nodes to be preferred
 
@@ -151,6 +152,7 @@ func (l *link) greet() error {
 	l.deployment, _ = deployment.(string)
 	site, _ := properties.Get(exact.PropertySite)
 	l.site, _ = site.(string)
+	_, l.tunnels = properties.Get(exact.PropertyTunnel)
 	_, l.slow = properties.Get(exact.PropertySlow)
 	_, l.unavailable = properties.Get(exact.PropertyUnavailable)
 	if _, ours := properties.Get("understudy"); !ours && !l.node.configured {

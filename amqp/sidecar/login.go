@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/understudy-mq/understudy/amqp/internal/exact"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/longlock"
@@ -24,6 +25,9 @@ type login struct {
 	expectsSilence bool // the application knows a refused login only by a closed socket
 	hearsBlocked   bool // it understands connection.blocked
 	failed         bool // its handshake has failed
+
+	dialog *dialog       // set while an AMQP 1.0 application opens its connection
+	tunnel *exact.Tunnel // nil for an application of AMQP 0-9-1
 }
 
 // setStartOk keeps the login. It asks the broker for explicit refusals, which a lost node would otherwise
@@ -81,6 +85,13 @@ func decodeStartOk(startOk []byte) *wire.ConnectionStartOk {
 	return m
 }
 
+// needsTunnel reports whether the application speaks AMQP 1.0.
+func (x *login) needsTunnel() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.dialog != nil || x.tunnel != nil
+}
+
 func (x *login) isComplete() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -95,10 +106,15 @@ func (c *conn) askLogin(start []byte) error {
 	if x.startOk != nil {
 		return nil
 	}
-	var m wire.ConnectionStartOk
-	_, err := c.ask(start, &m)
+	m := new(wire.ConnectionStartOk)
+	var err error
+	if x.dialog != nil {
+		m, err = x.dialog.askLogin(start)
+	} else {
+		_, err = c.ask(start, m)
+	}
 	if err == nil {
-		x.setStartOk(&m)
+		x.setStartOk(m)
 	}
 	return err
 }
@@ -110,6 +126,12 @@ func (c *conn) askVhost(limits *wire.ConnectionTune) (err error) {
 	defer x.mu.Unlock()
 	if x.open != nil {
 		return nil
+	}
+	if x.dialog != nil { // the front end has the heartbeats, and a tunnel its own limits
+		if x.vhost, x.tunnel, err = x.dialog.askVhost(); err == nil {
+			x.open = wire.AppendMethod(nil, 0, &wire.ConnectionOpen{VirtualHost: x.vhost})
+		}
+		return err
 	}
 	if _, err = c.ask(wire.AppendMethod(nil, 0, limits), &x.tuning); err != nil {
 		return err

@@ -109,7 +109,7 @@ func (c *conn) reviewReservations() {
 		return
 	}
 	// The marks that make room for more input are behind the large delivery.
-	needsMarks := len(c.in.large) > 0 || (c.in.full && c.out.bytes > 0)
+	needsMarks := len(c.in.large) > 0 || c.queries.awaited > 0 || (c.in.full && c.out.bytes > 0)
 	if needsMarks || !c.listens() || c.link == nil || c.link.broken != nil {
 		w.stop()
 	} else if c.out.bytes == 0 && time.Since(w.since) >= outageWarning {

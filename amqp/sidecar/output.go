@@ -55,7 +55,7 @@ func (b *batch) deliveries() (count uint32) {
 			case wire.FrameMethod:
 				var m wire.BasicDeliver
 				ofQueue := f.id() == wire.IDBasicDeliver && m.Decode(f.Payload[4:]) == nil && m.DeliveryTag < streamTags
-				delivers = ofQueue || f.id() == wire.IDBasicGetOk
+				delivers = ofQueue || f.id() == wire.IDBasicGetOk || f.id() == exact.KindDelivery.ID()
 				continue
 			case wire.FrameHeader:
 				missing = bodySize(&f.Frame)
@@ -116,7 +116,7 @@ func (c *conn) outputFull() bool {
 	if m := c.s.memory; m.output.Load() > m.limit/2 {
 		limit = 4 * smallCreditBytes
 	}
-	return c.out.bytes >= bufferBytes || (c.out.bytes >= limit && !c.in.full)
+	return c.out.bytes >= bufferBytes || (c.out.bytes >= limit && !c.in.full && c.queries.awaited == 0)
 }
 
 // listens reports whether the application still gets frames. c.mu is held.

@@ -74,7 +74,8 @@ func (x *processes) leave(l *link) {
 	x.wake(l)
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if l.process.links--; l.process.links == 0 {
+	l.process.links--
+	if l.process.links == 0 {
 		delete(x.byID, l.process.id)
 	}
 }

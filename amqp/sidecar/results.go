@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/amqp/internal/exact"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 )
 
@@ -150,7 +151,8 @@ func (c *conn) awaitResults() {
 
 // dropsSettlement reports whether a frame would remove a job that must stay. c.mu is held.
 func (c *conn) dropsSettlement(f *frame) bool {
-	return c.results.keepsJobs && slices.Contains([]wire.ID{wire.IDBasicAck, wire.IDBasicNack, wire.IDBasicReject, wire.IDTxCommit}, f.id())
+	settlements := []wire.ID{wire.IDBasicAck, wire.IDBasicNack, wire.IDBasicReject, wire.IDTxCommit}
+	return c.results.keepsJobs && slices.Contains(settlements, exact.CountsAs(f.id()))
 }
 
 // noteLostResults records that a promoted standby has refused publishes of the connection, or cannot get them.

@@ -191,7 +191,8 @@ func (c *conn) adopt(o *opening) error {
 		c.endInterruption(o.node.address)
 	}
 	c.endWatch()
-	if c.in.end > 0 || c.closeFrame != nil {
+	c.repeatQueries()
+	if c.in.end > 0 || c.closeFrame != nil || len(c.queries.unsent) > 0 {
 		c.sendLater()
 	}
 	c.mu.Unlock()

@@ -186,6 +186,8 @@ func (c *conn) scanExtension(l *link, x *scan, kind exact.Kind, f *wire.Frame) (
 		ok = exact.Decode(f, &notice)
 		x.lost = notice.Reason
 		return ok
+	case exact.KindAnswer:
+		return c.answerQuery(f)
 	case exact.KindMove:
 		var move exact.Move
 		ok = exact.Decode(f, &move)

@@ -144,7 +144,10 @@ func (c *conn) keepWaiting(x *search) bool {
 	}
 	c.login.mu.Lock()
 	defer c.login.mu.Unlock()
-	if len(c.app.unread()) > handshakeFrameBytes {
+	if d := c.login.dialog; d != nil {
+		return d.isWaiting()
+	}
+	if c.login.tunnel != nil || len(c.app.unread()) > handshakeFrameBytes { // a tunnel's pipe has no timeout
 		return true
 	}
 	err := c.app.fill(time.Millisecond)

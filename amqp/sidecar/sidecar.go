@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net"
 	"slices"
@@ -110,30 +111,47 @@ func (s *Sidecar) Serve(l net.Listener) error {
 
 // Dial returns a connection through the sidecar, and ignores its arguments. It fits the field Dial of
 // amqp091-go's Config. The library's URL gives the login and the vhost, and must begin with amqp://, because
-// the sidecar adds TLS.
+// the sidecar adds TLS. For AMQP 1.0, pass the connection to go-amqp's NewConn.
 func (s *Sidecar) Dial(_, _ string) (net.Conn, error) {
 	theirs, ours := net.Pipe()
 	if !s.start(ours) {
 		return nil, fmt.Errorf("the sidecar has been shut down: %w", net.ErrClosed)
 	}
-	return theirs, nil
+	return ownEnd{theirs}, nil
+}
+
+// ownEnd is an application's end of a pipe. Its errors after Close are those of a socket, which libraries ignore.
+type ownEnd struct{ net.Conn }
+
+func (c ownEnd) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if errors.Is(err, io.ErrClosedPipe) {
+		err = net.ErrClosed
+	}
+	return n, err
 }
 
 // start serves an application's connection, or closes it and returns false after Shutdown.
 func (s *Sidecar) start(nc net.Conn) bool {
+	c := newConn(s, nc)
+	return s.run(c, c.serve)
+}
+
+// run is start for a connection that serve runs.
+func (s *Sidecar) run(c *conn, serve func()) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stopped {
-		_ = nc.Close()
+		c.cancel()
+		_ = c.app.Close()
 		return false
 	}
-	c := newConn(s, nc)
 	s.conns[c] = true
 	s.lastAccepted = time.Now()
 	s.serving.Go(func() {
 		defer s.remove(c)
 		defer panics.Recover(s.o.Logger, panics.Connection, nil)
-		c.serve()
+		serve()
 	})
 	return true
 }

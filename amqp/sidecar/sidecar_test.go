@@ -113,8 +113,8 @@ func otherBroker(answer wire.Method) func(net.Conn) {
 			_ = s.put(wire.AppendMethod(nil, 0, m))
 			_, _ = s.next(time.Second)
 		}
-		if f, _ := s.next(time.Second); f.method() == wire.IDConnectionOpen {
-			copyAll(&s, &s, wire.AppendMethod(nil, 0, answer))
+		if f, _ := s.next(time.Second); f.method() == wire.IDConnectionOpen && writeFirst(&s, &s, wire.AppendMethod(nil, 0, answer)) {
+			_, _ = io.Copy(nc, nc)
 		}
 	}
 }

@@ -75,6 +75,13 @@ func (s *socket) makeRoom() {
 	}
 }
 
+// release frees the buffer of a socket that is no longer read here.
+func (s *socket) release() {
+	s.buf = nil
+	s.start = 0
+	s.end = 0
+}
+
 func borrow(size int) *[]byte {
 	for i, pooled := range bufferSizes {
 		if pooled != size {

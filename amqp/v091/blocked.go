@@ -1,6 +1,7 @@
 package v091
 
 import (
+	"github.com/understudy-mq/understudy/amqp/internal/exact"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	"github.com/understudy-mq/understudy/core"
 )
@@ -27,6 +28,9 @@ type withheld struct {
 // settles reports whether a frame settles deliveries.
 func (ch *channel) settles(f *wire.Frame) bool {
 	id := frameMethod(f)
+	if id.Class() == exact.Class {
+		return exact.Settles(id, f.Payload[4:])
+	}
 	if ch.transacted {
 		return id == wire.IDTxCommit && ch.uncommitted
 	}
@@ -52,7 +56,7 @@ func (r *receiver) keepBack(ch *channel, f *wire.Frame) bool {
 	default:
 		return false
 	}
-	if id := frameMethod(f); f.Type != wire.FrameMethod || id == wire.IDBasicPublish || id == wire.IDTxCommit {
+	if id := exact.CountsAs(frameMethod(f)); f.Type != wire.FrameMethod || id == wire.IDBasicPublish || id == wire.IDTxCommit {
 		b.publishes = true
 		ch.withholdsPublish = true
 	}
@@ -129,6 +133,9 @@ func (r *receiver) tellBlocked() {
 
 // tellUnblocked reverses tellBlocked.
 func (r *receiver) tellUnblocked() {
+	if r.tunnel != nil && r.tunnel.blocked { // its front end decides by itself whether a settlement has unblocked it
+		return
+	}
 	if r.blocked.notified {
 		r.out.Notify(&wire.ConnectionUnblocked{})
 	}
@@ -141,6 +148,9 @@ func (r *receiver) FlowChanged() {
 	if r.intake.Closing() {
 		recheck(r.channels)
 		r.endWaits()
+	}
+	if r.tunnel != nil && r.phase == running {
+		r.followFlow()
 	}
 	if _, blocked := r.intake.Blocked(); blocked {
 		return

@@ -56,6 +56,9 @@ func (r *receiver) refuseChannel(number uint16, f *fault) {
 	r.log.Debug("closing a channel after a client error", "channel", number, "error", f)
 	ch := r.channels[number]
 	r.content.drop(&ch.content)
+	if r.tunnel != nil {
+		r.tunnel.dropMessage(number)
+	}
 	r.closeChannel(number, f)
 	r.shared.gone.add(number)
 	ch.state = refused

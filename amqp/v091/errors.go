@@ -3,44 +3,16 @@ package v091
 import (
 	"fmt"
 
+	"github.com/understudy-mq/understudy/amqp/internal/frontend"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// replyCodes maps the state machine's error codes to AMQP 0-9-1 reply codes.
-var replyCodes = [...]uint16{
-	core.CodeOK:                 wire.ReplyReplySuccess,
-	core.CodeContentTooLarge:    wire.ReplyContentTooLarge,
-	core.CodeNoRoute:            wire.ReplyNoRoute,
-	core.CodeAccessRefused:      wire.ReplyAccessRefused,
-	core.CodeNotFound:           wire.ReplyNotFound,
-	core.CodeResourceLocked:     wire.ReplyResourceLocked,
-	core.CodePreconditionFailed: wire.ReplyPreconditionFailed,
-	core.CodeConnectionForced:   wire.ReplyConnectionForced,
-	core.CodeInvalidPath:        wire.ReplyInvalidPath,
-	core.CodeFrameError:         wire.ReplyFrameError,
-	core.CodeSyntaxError:        wire.ReplySyntaxError,
-	core.CodeCommandInvalid:     wire.ReplyCommandInvalid,
-	core.CodeChannelError:       wire.ReplyChannelError,
-	core.CodeUnexpectedFrame:    wire.ReplyUnexpectedFrame,
-	core.CodeResourceError:      wire.ReplyResourceError,
-	core.CodeNotAllowed:         wire.ReplyNotAllowed,
-	core.CodeNotImplemented:     wire.ReplyNotImplemented,
-	core.CodeInternalError:      wire.ReplyInternalError,
-}
-
-func replyCode(c core.Code) uint16 {
-	if int(c) < len(replyCodes) {
-		return replyCodes[c]
-	}
-	return wire.ReplyInternalError
-}
-
 // replyText is "NAME - explanation", the form that applications match on, truncated to a short
 // string as RabbitMQ does.
 func replyText(code core.Code, explanation string) string {
-	text := wire.ReplyName(replyCode(code)) + " - " + explanation
+	text := wire.ReplyName(frontend.ReplyCode(code)) + " - " + explanation
 	if len(text) > 255 {
 		text = text[:252] + "..."
 	}
@@ -106,12 +78,12 @@ func refuse(code core.Code, id wire.ID, format string, args ...any) *fault {
 
 func connectionClose(f *fault) *wire.ConnectionClose {
 	return &wire.ConnectionClose{
-		ReplyCode: replyCode(f.code), ReplyText: f.Error(), ClassID: f.id.Class(), MethodID: f.id.Method(),
+		ReplyCode: frontend.ReplyCode(f.code), ReplyText: f.Error(), ClassID: f.id.Class(), MethodID: f.id.Method(),
 	}
 }
 
 func channelClose(f *fault) *wire.ChannelClose {
 	return &wire.ChannelClose{
-		ReplyCode: replyCode(f.code), ReplyText: f.Error(), ClassID: f.id.Class(), MethodID: f.id.Method(),
+		ReplyCode: frontend.ReplyCode(f.code), ReplyText: f.Error(), ClassID: f.id.Class(), MethodID: f.id.Method(),
 	}
 }

@@ -87,6 +87,11 @@ func (r *receiver) exactFrame(f *wire.Frame, last bool) {
 	case kind == exact.KindReceipt:
 		r.takeReceipt(f, last)
 		return
+	case kind == exact.KindQuery && r.tunnel != nil:
+		if fault := r.takeQuery(f); fault != nil {
+			r.refused(0, fault)
+		}
+		return
 	case kind == exact.KindPace && x.leased:
 		r.takePace(f)
 		return
@@ -360,6 +365,9 @@ func (r *receiver) leaveExact() {
 	x := r.exact
 	if x.stopDelay != nil {
 		x.stopDelay()
+	}
+	if r.tunnel != nil {
+		r.tunnel.queries.close()
 	}
 	if x.inFrame || r.shared.expelled.Load() || (r.phase == finished && !r.shared.retried.Load()) {
 		r.session.End()

@@ -130,6 +130,9 @@ func (r *receiver) openExact(ok *wire.ConnectionOpenOk) {
 		r.random = r.exact.seededNames(g.Seed)
 		r.setPace(0)
 	}
+	if r.tunnel != nil {
+		out.tunnel = r.openTunnel(&g.request, r.session.Session)
+	}
 	out.hosts = hosts
 	out.currentHosts = func() []string { return r.opts.SiteHosts(secure) }
 	group, id := g.request.Place()
@@ -142,7 +145,7 @@ func (r *receiver) openExact(ok *wire.ConnectionOpenOk) {
 	r.out.Notify(ok)
 	r.blocked.notified = out.memo.blocked
 	r.out.Notify(out)
-	if len(r.exact.oldGaps) == 0 { // the former connection may have admitted the input, and lost its notice
+	if len(r.exact.oldGaps) == 0 && r.tunnel == nil { // the former connection may have admitted the input, and lost its notice
 		r.tellUnblocked()
 	}
 	g.memos = nil
@@ -188,6 +191,7 @@ func (r *receiver) restore(g *greeting) *exactOutput {
 	out.leased = x.leased
 	out.countsReturns = g.Anonymous
 	out.attempt = g.Attempt
+	out.storedBefore = old.stored()
 	if old.early.to > g.Answered && !x.recovering {
 		x.early = old.early
 		out.early = old.early

@@ -36,6 +36,7 @@ type exactOutput struct {
 	exact.Mark // the next one
 	memo       connectionMemo
 	input      *appliedInput
+	tunnel     *tunnelQueries // nil unless the session is a tunnel
 
 	waiting bool // the handshake is not complete
 	kept    []session.Event
@@ -43,10 +44,11 @@ type exactOutput struct {
 	channels map[uint16]outChannel // these two are from the previous connection
 	early    earlyAnswer
 
-	attempt    uint64 // of the client's hello
-	leased     bool
-	takesNotes bool // a standby may lack the deliveries
-	note       exact.Note
+	attempt      uint64 // of the client's hello
+	storedBefore uint64 // by the previous connections, whose last marks the client may lack
+	leased       bool
+	takesNotes   bool // a standby may lack the deliveries
+	note         exact.Note
 
 	recovering    bool
 	atOnce        bool
@@ -76,6 +78,8 @@ func (s *sender) exactNotice(frame any) {
 	switch f := frame.(type) {
 	case *exactOutput: // its Mark makes it a Frame too
 		s.beginExact(f)
+	case *pendingQuery: // its Query makes it a Frame too
+		s.tunnelNotice(f)
 	case exact.Frame:
 		s.buf = exact.Append(s.buf, f)
 	case earlyAnswer:
@@ -84,6 +88,8 @@ func (s *sender) exactNotice(frame any) {
 		s.exact.atOnce = true
 	case brokerClose:
 		s.closeFor(f.Error, f.Resumable())
+	default:
+		s.tunnelNotice(frame)
 	}
 }
 
@@ -95,7 +101,11 @@ func (s *sender) closeFor(why *session.Error, resumable bool) {
 		s.shared.retried.Store(true)
 		s.buf = exact.Append(s.buf, &exact.Notice{Of: exact.KindRetry, Reason: why.Text})
 	}
-	s.notice(connectionClose(&fault{code: why.Code, text: why.Text}))
+	f := &fault{code: why.Code, text: why.Text}
+	if why.Credential && s.exact != nil && s.exact.tunnel != nil {
+		f.id = exact.Kind(exact.CloseCredential).ID()
+	}
+	s.notice(connectionClose(f))
 }
 
 // beginExact installs x, which is nil if the client has got another kind of session.
@@ -122,7 +132,7 @@ func (s *sender) beginExact(x *exactOutput) {
 }
 
 func (s *sender) answerEarly(a earlyAnswer) {
-	s.event(a.reply)
+	s.exactFrames(a.reply)
 	s.noteOutput(a.reply)
 	s.exact.Answered = a.to
 	s.exact.memo.earlyFrom = a.from
@@ -172,7 +182,7 @@ func (s *sender) exactEvent(e *session.Event) {
 	case x.countsReturns && e.Kind == core.EffectReturned:
 		s.buf = exact.Append(s.buf, &exact.Notice{Of: exact.KindDiscarded, Reason: "the message has reached no queue"})
 	case (!x.recovering || closes) && s.isNews(e):
-		s.event(e)
+		s.exactFrames(e)
 		if x.takesNotes && (e.Kind == core.EffectDelivered || e.Kind == core.EffectGot) {
 			s.noteDelivery(e)
 		}
@@ -183,6 +193,15 @@ func (s *sender) exactEvent(e *session.Event) {
 		if !x.canRedo(e) {
 			x.memo.needed = x.Received
 		}
+	}
+}
+
+// exactFrames encodes an event for an exact session.
+func (s *sender) exactFrames(e *session.Event) {
+	if s.exact.tunnel != nil {
+		s.tunnelEvent(e)
+	} else {
+		s.event(e)
 	}
 }
 
@@ -247,7 +266,8 @@ func (x *exactOutput) noteReplicated() {
 func (s *sender) markIfDue() {
 	x := s.exact
 	advanced := x.Read-x.told.Read >= markBytes || x.Stored-x.told.Stored >= markBytes
-	if x.unmarked > 0 || x.atOnce || advanced || time.Since(x.toldAt) >= markInterval {
+	catchesUp := x.told.Stored < x.storedBefore && x.Stored > x.told.Stored
+	if x.unmarked > 0 || x.atOnce || advanced || catchesUp || time.Since(x.toldAt) >= markInterval {
 		s.mark()
 	}
 }

@@ -115,12 +115,12 @@ func (r *receiver) reinstate(ch *channel, payload []byte) *fault {
 // the first time.
 func (r *receiver) leavesOut(ch *channel, id wire.ID, args []byte) bool {
 	x := r.exact
-	switch id {
+	switch exact.CountsAs(id) {
 	case wire.IDQueuePurge, wire.IDQueueDelete, wire.IDExchangeDelete, wire.IDQueueUnbind, wire.IDExchangeUnbind:
 		// A request that still waits for its reply may take effect at any time. Any other is done for its application.
 		done := x.again() || (x.current < x.doubtful && !exact.HasReply(id, args))
 		if done && !x.recovering {
-			r.reportLeftOut(ch, id)
+			r.reportLeftOut(ch, exact.CountsAs(id))
 		}
 		return done || x.recovering
 	case wire.IDBasicGet:
@@ -178,6 +178,9 @@ func (x *exactInput) seededNames(seed string) func() string {
 
 // canRedo reports whether a connection continues if a promotion loses an event that its client has seen.
 func (x *exactOutput) canRedo(e *session.Event) bool {
+	if e.Command == entry.KindCredit && e.Count == 0 { // a repeated drain could give up another amount of credit
+		return false
+	}
 	switch e.Kind {
 	case core.EffectConfirmed:
 		return true

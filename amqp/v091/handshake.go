@@ -55,6 +55,7 @@ func (r *receiver) serverProperties() message.Table {
 		{Key: "version", Value: version},
 		{Key: "x-session-version", Value: int32(1)},
 		{Key: exact.PropertyVersion, Value: int32(exact.Version)},
+		{Key: exact.PropertyTunnel, Value: int32(exact.TunnelVersion)},
 	}
 	if r.opts.Unavailable != nil && r.opts.Unavailable() {
 		properties = append(properties, message.Field{Key: exact.PropertyUnavailable, Value: true})
@@ -80,6 +81,9 @@ func (r *receiver) handshake(f *wire.Frame) *fault {
 	id, args, ok := wire.SplitMethod(f.Payload)
 	if !ok {
 		return noMethod(f)
+	}
+	if r.phase == awaitOpen && exact.KindOf(f) == exact.KindTunnel {
+		return r.beginTunnel(f)
 	}
 	if r.phase == awaitOpen && exact.KindOf(f) != exact.KindNone {
 		return r.greet(f)
@@ -242,9 +246,17 @@ func (r *receiver) open(m *wire.ConnectionOpen) *fault {
 	}
 	asked := session.Attach{Vhost: m.VirtualHost, User: r.user, Properties: r.client.properties, Exact: r.requestExact()}
 	about := endpoint.Info{Title: r.client.name, Properties: r.client.shown, ChannelMax: r.channelMax}
+	if r.tunnel != nil {
+		if fault := r.describeTunnel(&asked, &about); fault != nil {
+			return fault
+		}
+	}
 	s, err := r.world.Attach(asked, about)
 	r.client.properties = nil
 	r.client.shown = nil
+	if err != nil && r.tunnel != nil {
+		return r.refuseTunnel(err)
+	}
 	if err != nil {
 		f := refusal(err, m.ID())
 		switch {

@@ -132,8 +132,9 @@ type receiver struct {
 	frameMax   uint32
 	channelMax uint16
 	heartbeat  time.Duration
-	greeting   *greeting   // set during the handshake of an exact session
-	exact      *exactInput // set after it
+	greeting   *greeting    // set during the handshake of an exact session
+	exact      *exactInput  // set after it
+	tunnel     *tunnelInput // nil unless that session is a tunnel
 
 	channels  []*channel // indexed by number; nil if never opened
 	intake    session.Intake
@@ -192,7 +193,7 @@ func (r *receiver) Input(b []byte) (n int) {
 			return n
 		}
 		if w > uncopiedFrameBytes {
-			if f.Type != wire.FrameBody && len(f.Payload) > frameMax {
+			if f.Type != wire.FrameBody && len(f.Payload) > frameMax && r.tunnel == nil {
 				r.broken(fmt.Errorf("a method or content header has %d bytes; at most %d are allowed", len(f.Payload), frameMax))
 				return len(b)
 			}
@@ -277,6 +278,8 @@ func (r *receiver) frame(f *wire.Frame) *fault {
 		return r.connectionFrame(f)
 	case f.Channel > r.channelMax:
 		return r.beyond(f)
+	case r.tunnel != nil:
+		return r.tunnelFrame(f)
 	}
 	return r.channelFrame(f)
 }

@@ -4,7 +4,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/frontend"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
@@ -31,14 +31,16 @@ type place struct {
 // they receive the responses.
 const managementAddress = "/management"
 
-// ownQueue returns a parsed link address that names a new, randomly named queue for the use of one
-// link. If exchange is not empty, the queue is to be bound to it with key.
-func ownQueue(exchange, key string) place {
-	name := "amq.gen-" + endpoint.RandomName()
-	if exchange == "" {
-		key = name
+// ownQueue returns a parsed link address that names a new queue for the use of one link. If exchange is not empty, the
+// queue is to be bound to it with key.
+func ownQueue(exchange, key string) place { return place{exchange: exchange, key: key, own: true} }
+
+// nameQueue gives a link's own queue its name.
+func (at *place) nameQueue(generated string) {
+	at.queue = frontend.GeneratedPrefix + generated
+	if at.exchange == "" {
+		at.key = at.queue
 	}
-	return place{exchange: exchange, key: key, queue: name, own: true}
 }
 
 // targetOf parses a target address: RabbitMQ's format 2 (/exchanges/E/KEY, /queues/Q), its format 1

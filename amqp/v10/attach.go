@@ -7,6 +7,7 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/convert"
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/frontend"
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -21,18 +22,18 @@ type inLink struct {
 	attachBytes int                     // size of the link's attach frame
 	declared    map[string]*transaction // a coordinator link's open transactions, by id
 
-	at        place          // the node that the link's address names
-	message   assembly       // a publisher's incomplete message
-	last      inSectionCache // the sections of a publisher's previous message
-	mode      uint8          // snd-settle-mode
-	keeps     uint32         // seconds for which the terminus outlives the link
-	settled   []entry.Modify // outcomes from a reattaching consumer's unsettled map
-	closed    bool           // the link was closed, so its terminus is not kept
-	count     uint64         // a consumer's delivery-count, extended to 64 bits
-	hurried   uint64         // a consumer's credit as last submitted without delay
-	asks      message.Table  // a consumer's link properties and stream filters, as consumer arguments
-	starting  bool           // a consumer's attach is not answered yet, so its credit is held back
-	published uint64         // the result of receiver.published at a browser's last page request
+	at       place          // the node that the link's address names
+	message  assembly       // a publisher's incomplete message
+	last     inSectionCache // the sections of a publisher's previous message
+	mode     uint8          // snd-settle-mode
+	keeps    uint32         // seconds for which the terminus outlives the link
+	settled  []entry.Modify // outcomes from a reattaching consumer's unsettled map
+	closed   bool           // the link was closed, so its terminus is not kept
+	count    uint64         // a consumer's delivery-count, extended to 64 bits
+	hurried  uint64         // a consumer's credit as last submitted without delay
+	asks     message.Table  // a consumer's link properties and stream filters, as consumer arguments
+	starting bool           // a consumer's attach is not answered yet, so its credit is held back
+	seen     queueCounts    // of a browser's queue, when it last looked
 }
 
 // Settle modes of a sender and a receiver.
@@ -43,9 +44,8 @@ const (
 	modeSecond    = 1 // a value of rcv-settle-mode
 )
 
-// consumerTag is the tag of every link's consumer. Each link has its own channel, so it is unique
-// there.
-const consumerTag = "link"
+// consumerTag is the tag of every link's consumer.
+const consumerTag = frontend.LinkTag
 
 // attach handles an attach frame. Clients wait for the broker's attach even if the link is refused,
 // so a refusal is an attach without a terminus, followed by a detach with the error.
@@ -129,7 +129,7 @@ func (r *receiver) refuseLink(s *inSession, l *inLink, f *fault) {
 // broker's attach frame.
 func (r *receiver) lead(l *inLink, x, answer *wire.Attach) *fault {
 	if l.publisher {
-		if f := l.leadTo(x, answer); f != nil {
+		if f := r.leadTo(l, x, answer); f != nil {
 			return f
 		}
 		return r.mayPublish(&l.at)
@@ -161,7 +161,7 @@ func (r *receiver) mayPublish(at *place) *fault {
 	return nil
 }
 
-func (l *inLink) leadTo(x *wire.Attach, answer *wire.Attach) *fault {
+func (r *receiver) leadTo(l *inLink, x, answer *wire.Attach) *fault {
 	if wire.Is(x.Target, wire.CodeCoordinator) {
 		l.at.coordinator = true
 		return readCoordinator(x.Target, answer)
@@ -173,7 +173,7 @@ func (l *inLink) leadTo(x *wire.Attach, answer *wire.Attach) *fault {
 	if err := wire.Decode(x.Target, &target); err != nil {
 		return malformed(err)
 	}
-	f := l.find(targetNode(&target), targetOf)
+	f := r.find(l, targetNode(&target), targetOf)
 	l.expire(targetNode(&target))
 	answer.Target = wire.Append(nil, &target)
 	l.queue = l.at.queue
@@ -182,7 +182,7 @@ func (l *inLink) leadTo(x *wire.Attach, answer *wire.Attach) *fault {
 
 // find resolves the address of a link's source or target into l.at. If the client asks for a
 // dynamic one, it gets the address of a new temporary queue or topic.
-func (l *inLink) find(n node, read func(string) (place, *fault)) *fault {
+func (r *receiver) find(l *inLink, n node, read func(string) (place, *fault)) *fault {
 	text, f := textOf(*n.address)
 	if f == nil {
 		f = n.check(text)
@@ -190,7 +190,7 @@ func (l *inLink) find(n node, read func(string) (place, *fault)) *fault {
 	switch {
 	case f != nil:
 	case n.dynamic:
-		*n.address = amqp10.Append(nil, l.makeNode(n))
+		*n.address = amqp10.Append(nil, l.makeNode(n, r.dynamicName(l)))
 	case text == "" && l.publisher:
 		l.at = place{byTo: true}
 	case n.has(capabilityTemporaryTopic) && !strings.HasPrefix(text, "/"):
@@ -201,16 +201,30 @@ func (l *inLink) find(n node, read func(string) (place, *fault)) *fault {
 	default:
 		l.at, f = read(text)
 	}
+	if f == nil && l.at.own && !n.dynamic {
+		l.at.nameQueue(frontend.OwnName(r.user, endpoint.RandomName()))
+	}
 	return f
+}
+
+// dynamicName returns the generated part of the name of a link's dynamic node. In a named session it depends only on
+// the link's name, so that the client gets the same address, and the waiting replies, on its next connection.
+func (r *receiver) dynamicName(l *inLink) string {
+	seed := endpoint.RandomName()
+	if grant := r.session.Grant(); grant.Named {
+		seed = fmt.Sprintf("%q %q %v", grant.Address, l.name, l.publisher)
+	}
+	return frontend.OwnName(r.user, seed)
 }
 
 // makeNode assigns the link a new temporary queue or topic (a dynamic node), and returns its
 // address.
-func (l *inLink) makeNode(n node) string {
+func (l *inLink) makeNode(n node, generated string) string {
 	l.at = ownQueue("", "")
+	l.at.nameQueue(generated)
 	switch name := l.at.queue; {
 	case n.has(capabilityVolatile): // a direct reply-to, which needs no permission
-		l.at.queue = "amq.rabbitmq.reply-to." + endpoint.RandomName()
+		l.at.queue = frontend.ReplyToPrefix + generated
 	case n.has(capabilityTemporaryTopic):
 		l.at = temporaryTopic(name)
 		l.at.queue = name

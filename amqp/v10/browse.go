@@ -61,9 +61,9 @@ func (n browseNotice) send(s *sender) {
 }
 
 // answered continues browsing once the state machine has returned a whole batch (page) of the
-// queue's messages. The first such reply completes the attach.
-func (b *browsing) answered() {
-	b.more = b.more || len(b.page) == b.asked
+// queue's messages. The first such reply completes the attach. A remote session can shorten a page.
+func (b *browsing) answered(shortened bool) {
+	b.more = b.more || shortened || len(b.page) == b.asked
 	b.asked = 0
 	b.advance()
 	b.s.pump(b.l.session)
@@ -112,7 +112,7 @@ func (b *browsing) ask() {
 	b.s.call(func(r *receiver) {
 		if in := r.attached.find(l); in != nil {
 			cmd.Queue = in.at.queue
-			in.published = r.published(in)
+			in.seen = r.counts(in)
 			r.session.Do(cmd)
 		}
 	})
@@ -181,12 +181,23 @@ func (b *browsing) cannotRead(number uint64, err error) {
 	b.unreadable = number
 }
 
-// published returns how many messages have entered a browser's queue, plus one; 0 if it is gone.
-func (r *receiver) published(l *inLink) uint64 {
-	if q, ok := r.look.Queue(r.vhost, l.at.queue); ok {
-		return q.Counters.Published + 1
-	}
-	return 0
+// queueCounts tells a browser whether its queue may have more messages.
+type queueCounts struct {
+	exists    bool
+	published uint64
+	ready     int
+}
+
+func (r *receiver) counts(l *inLink) queueCounts {
+	q, ok := r.look.Queue(r.vhost, l.at.queue)
+	return queueCounts{exists: ok, published: q.Counters.Published, ready: q.Ready}
+}
+
+// hasChanged reports whether a browser's queue has got a new or a requeued message since the last look, or is gone.
+func (r *receiver) hasChanged(l *inLink) bool {
+	before := l.seen
+	l.seen = r.counts(l)
+	return l.seen.exists != before.exists || l.seen.published != before.published || l.seen.ready > before.ready
 }
 
 // watch polls a browser's queue until it changes. Polling reads this node's state and writes no log
@@ -209,7 +220,7 @@ func (r *receiver) checkWatched() {
 		l := r.attached.find(r.watched[0])
 		switch r.watched = r.watched[1:]; {
 		case l == nil:
-		case r.published(l) == l.published:
+		case !r.hasChanged(l):
 			r.watched = append(r.watched, l.link)
 		default:
 			r.out.Notify(browseNotice{link: l.link})

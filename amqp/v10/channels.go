@@ -15,6 +15,7 @@ const channelsMax = 4095
 type channels struct {
 	taken [channelsMax/64 + 1]uint64 // bit n is channel n+1
 	count int
+	few   bool            // low numbers are preferred, because a node keeps a tunnel's channels in an array
 	freed func() []uint16 // returns the channels that the state machine has closed since the last call
 }
 
@@ -31,7 +32,11 @@ func (c *channels) take(name string) uint16 {
 	}
 	h := fnv.New32a()
 	_, _ = io.WriteString(h, name)
-	n := c.firstFree(int(h.Sum32() % channelsMax))
+	n := int(h.Sum32() % channelsMax)
+	if c.few {
+		n %= 64
+	}
+	n = c.firstFree(n)
 	c.taken[n/64] |= 1 << (n % 64)
 	c.count++
 	return uint16(n + 1)

@@ -1,6 +1,8 @@
 package v10
 
 import (
+	"strings"
+
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/session"
@@ -42,6 +44,8 @@ func speak(c *endpoint.Conn, opts *endpoint.Options, begins phase) endpoint.Prot
 	sh := &shared{Status: c.Status(), readers: c.Readers()}
 	r := newReceiver(opts, c.Log(), c, c.Outbox(), sh, begins)
 	r.look = c.Look()
+	r.secure = c.Secure()
+	r.localPort = c.Name()[strings.LastIndexByte(c.Name(), ':')+1:]
 	r.api.call = c.CallAPI
 	r.call = func(f func(*receiver)) { c.Call(func() { f(r) }) }
 	out := newSender(c.Log(), sh, c.Session, r.call, c)

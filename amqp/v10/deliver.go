@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/convert"
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/frontend"
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
@@ -178,7 +179,9 @@ func (s *sender) content(o *outgoing, last *outSectionCache) (ok bool) {
 		return false
 	}
 	last.learn(e, record, &s.record)
-	core.Render(&s.record, e.Extra)
+	if s.remote == nil {
+		core.Render(&s.record, e.Extra)
+	}
 	s.traced.Add(e, &s.record)
 	d := convert.Delivery{First: !e.Redelivered, Read: endpoint.OfStream(e.Tag), ReceivedTime: s.receivedTime}
 	if e.Extra != nil {
@@ -190,7 +193,7 @@ func (s *sender) content(o *outgoing, last *outSectionCache) (ok bool) {
 		d.Failed = max(d.Failed, 1) // JMS derives its redelivered flag from the count, which may include this loss already
 	}
 	if own := s.traced.Context(e, &s.record); own != "" {
-		s.inject(&d, own)
+		d.Remarks = frontend.InjectContext(&s.record, d.Remarks, own)
 	}
 	if cap(last.head) > headKept {
 		last.head = nil
@@ -198,17 +201,6 @@ func (s *sender) content(o *outgoing, last *outSectionCache) (ok bool) {
 	last.head = convert.Sections(last.head[:0], &s.record, parts, d)
 	o.pieces = append(append(append(o.store[:0], last.head), parts...), s.record.Body)
 	return true
-}
-
-// inject adds a trace context to a message. A bare AMQP 1.0 message must not be changed, so it gets
-// an annotation instead of a header.
-func (s *sender) inject(d *convert.Delivery, context string) {
-	if s.record.Form == message.FormAMQP091 {
-		s.record.Properties = message.AddHeader(s.record.Properties, endpoint.HeaderTrace, context)
-		return
-	}
-	said, _ := message.ParseTable(d.Remarks)
-	d.Remarks = message.AppendTable(nil, append(said, message.Field{Key: endpoint.HeaderTrace, Value: context}))
 }
 
 // transferFrame sends as much of a message as goes into one frame.

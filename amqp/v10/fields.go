@@ -95,7 +95,8 @@ func (n node) check(address string) *fault {
 	case n.dynamic && address != "":
 		return refuse(invalidField, "a dynamic terminus has an address: leave out one of the two")
 	case n.dynamic && (*n.timeout > 0 || *n.policy == "never"):
-		return refuse(notImplemented, "a dynamic node ends with its link, so it has neither a timeout nor the expiry-policy never: use a named queue")
+		return refuse(notImplemented,
+			"a dynamic node ends with its link, so it has neither a timeout nor the expiry-policy never: use a named queue")
 	}
 	*n.capabilities = slices.DeleteFunc(*n.capabilities, func(c amqp10.Symbol) bool { return !slices.Contains(knownCapabilities, c) })
 	return n.checkProperties()
@@ -158,7 +159,8 @@ func (r *receiver) distribute(l *inLink, source *wire.Source, stream bool) *faul
 		l.browses = true
 		l.presettled = l.mode != modeUnsettled
 		if len(l.asks) > 0 {
-			return refuse(notImplemented, "a browser takes no message, so it has neither a priority nor a consumer timeout: leave out these link properties")
+			return refuse(notImplemented,
+				"a browser takes no message, so it has neither a priority nor a consumer timeout: leave out these link properties")
 		}
 		return r.needsIdentity("browsing a queue (distribution-mode copy)")
 	}
@@ -168,7 +170,7 @@ func (r *receiver) distribute(l *inLink, source *wire.Source, stream bool) *faul
 // readSource applies a receiving link's source, and rewrites it to the effective values.
 func (r *receiver) readSource(l *inLink, source *wire.Source) *fault {
 	n := sourceNode(source)
-	if f := l.find(n, sourceOf); f != nil {
+	if f := r.find(l, n, sourceOf); f != nil {
 		return f
 	}
 	at := &l.at
@@ -183,7 +185,8 @@ func (r *receiver) readSource(l *inLink, source *wire.Source) *fault {
 		at.subscription = true
 		at.queue, _ = r.subscriptionQueue(l)
 	case subscriber && source.Timeout > 0:
-		return refuse(notImplemented, "a subscription has no timeout: it ends with its link, or with the expiry-policy never when its link is closed")
+		return refuse(notImplemented,
+			"a subscription has no timeout: it ends with its link, or with the expiry-policy never when its link is closed")
 	}
 	q, _ := r.look.Queue(r.vhost, at.queue)
 	f := r.distribute(l, source, q.Stream != nil)
@@ -193,7 +196,7 @@ func (r *receiver) readSource(l *inLink, source *wire.Source) *fault {
 	if f == nil {
 		f = l.readOutcomes(source)
 	}
-	l.acknowledges = l.presettled && l.sizeMax > 0 && !l.browses && q.Stream == nil
+	l.acknowledges = l.presettled && (l.sizeMax > 0 || r.remote) && !at.management && !l.browses && q.Stream == nil
 	l.expire(n)
 	return f
 }

@@ -126,17 +126,20 @@ func (r *receiver) open(code wire.Code, list []byte) *fault {
 		return f
 	}
 	r.sole = client.Sole && s.Grant().Identified
+	_, r.remote = s.(frontend.Remote)
+	r.channels.few = r.remote && !s.Grant().Named
 	r.session = newCommands(r.shared.Commands(s))
 	r.intake.Open(r.vhost, r.user, s.Impersonates)
 	r.world.Heartbeats(r.idleTimeOut(), idle)
 	r.phase = running
 	r.FlowChanged()
-	r.out.Notify(frameNotice{body: r.opened(false)})
+	answer := r.opened(false)
+	answer.Properties = append(answer.Properties, r.hostProperties(x.Hostname)...)
+	r.out.Notify(frameNotice{body: answer})
 	return nil
 }
 
-// about returns the open properties that describe a named session. They omit the other nodes'
-// addresses: Qpid JMS would replace its configured addresses with them, and so lose the standby's.
+// about returns the open properties that describe a named session.
 func about(grant session.Grant) amqp10.Map {
 	if !grant.Named {
 		return nil

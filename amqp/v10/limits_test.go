@@ -38,7 +38,7 @@ func TestAnnotationsOfOutcomesAreBounded(t *testing.T) {
 	}
 	var tx transaction
 	for tag := range uint64(1000) {
-		tx.settle(delivery{1, tag + 1}, how)
+		tx.settle(delivery{1, tag + 1}, how, 0)
 	}
 	kept := 0
 	for _, x := range tx.settles {

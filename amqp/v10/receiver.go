@@ -58,6 +58,10 @@ type receiver struct {
 	gathered     int                     // octets of unfinished messages
 	exchange     string                  // an exchange that was found to exist during this read burst
 	temporary    string                  // a temporary topic that was found to exist during this read burst
+	ended        map[uint16]uint32       // by channel, the links that have ended since the first transaction
+	localPort    string                  // the port to which the client has connected
+	secure       bool                    // the client uses TLS
+	remote       bool                    // the front end runs in a sidecar
 	sole         bool                    // no other connection has the container-id
 	watched      []*link                 // browsers that wait for new messages
 	api          apiRequests

@@ -122,6 +122,10 @@ func (q *request) hear(s *sender, e *session.Event) {
 			s.call(func(r *receiver) { r.endSessionOf(q.link, f) })
 			return
 		}
+		if s.remote != nil { // a lookup can last as long as an outage, in which the writer must send heartbeats
+			s.call(func(r *receiver) { r.proceed(q) })
+			return
+		}
 		response, next := q.then(&q.reply)
 		if next != nil {
 			s.call(func(r *receiver) { r.step(q, next) })
@@ -130,6 +134,15 @@ func (q *request) hear(s *sender, e *session.Event) {
 		s.respond(q, response)
 	default:
 		q.reply = *e
+	}
+}
+
+// proceed takes the step that follows a request's last command, or responds.
+func (r *receiver) proceed(q *request) {
+	if response, next := q.then(&q.reply); next != nil {
+		r.step(q, next)
+	} else {
+		r.out.Notify(responseNotice{q, response})
 	}
 }
 

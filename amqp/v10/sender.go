@@ -84,6 +84,10 @@ type sender struct {
 	tag      [8]byte
 
 	receivedTime bool // endpoint.Options.ReceivedTime
+
+	remote   frontend.Remote // nil unless the front end runs in a sidecar
+	probed   bool            // remote is valid
+	reported int             // the value of held when remote last learnt of it
 }
 
 func newSender(log *slog.Logger, sh *shared, s func() endpoint.Session, call func(func(*receiver)), w io.Writer) *sender {
@@ -93,10 +97,32 @@ func newSender(log *slog.Logger, sh *shared, s func() endpoint.Session, call fun
 
 // Send implements endpoint.Sender.
 func (s *sender) Send(events []session.Event, notices []endpoint.Notice) error {
+	if !s.probed {
+		own := s.get()
+		s.probed = own != nil
+		s.remote, _ = own.(frontend.Remote)
+	}
 	frontend.Merge(events, notices, s.events, s.notice)
 	s.tellOutcomes()
 	s.write()
+	if s.remote != nil {
+		s.reportSent(events)
+	}
 	return s.err
+}
+
+// reportSent lets a remote session pass on more deliveries, in place of those that no longer wait here.
+func (s *sender) reportSent(events []session.Event) {
+	bytes := s.reported - s.held
+	s.reported = s.held
+	for i := range events {
+		if e := &events[i]; e.Kind == core.EffectDelivered && !endpoint.OfStream(e.Tag) {
+			bytes += int(e.Size)
+		}
+	}
+	if bytes != 0 {
+		s.remote.Sent(bytes)
+	}
 }
 
 func (s *sender) events(events []session.Event) {
@@ -220,14 +246,16 @@ func (s *sender) event(e *session.Event) {
 		s.attached(l, e)
 		s.asked(l, e)
 		if e.Command == entry.KindBrowse {
-			l.browsing.answered()
+			l.browsing.answered(e.Active)
 		}
 	case core.EffectBrowsed:
 		l.browsing.page = append(l.browsing.page, *e)
 	case core.EffectActive:
 		s.hold(l, &creditQuestion{link: l.link, active: activity(e.Active)}, e)
 	case core.EffectTimedOut:
-		frontend.LogTimeout(s.log, e)
+		if s.remote == nil {
+			frontend.LogTimeout(s.log, e)
+		}
 		s.hold(l, &creditQuestion{link: l.link}, e) // the dispositions must follow the transfers
 	case core.EffectRefused:
 		s.refuse(l, refused(e.Code, e.Text))

@@ -160,6 +160,9 @@ func (r *receiver) drop(s *inSession, l *inLink) {
 	if l.at.coordinator {
 		r.dropTransactions(l)
 	}
+	if r.ended != nil {
+		r.ended[l.channel]++
+	}
 	if l.reads.Load() {
 		r.shared.readers.Report(true, r.session)
 	}
@@ -220,7 +223,8 @@ func (r *receiver) flowed(s *inSession, x *wire.Flow) *fault {
 		return nil
 	}
 	if claimsDeferred(x) {
-		return refuse(notImplemented, "%s is not supported: wait for the message's delivery time, or release it through the HTTP API", deferralTokens)
+		return refuse(notImplemented, "%s is not supported: wait for the message's delivery time, or release it through the HTTP API",
+			deferralTokens)
 	}
 	l.count += uint64(int64(int32(x.DeliveryCount.Or(0) - uint32(l.count)))) // delivery-count wraps at 32 bits
 	credit := l.count + uint64(x.LinkCredit.Or(0))
@@ -298,7 +302,7 @@ func (r *receiver) disposition(s *inSession, x *wire.Disposition) *fault {
 			second.add(id, d.channel)
 		}
 		if t != nil && !endpoint.OfStream(d.tag) && d.tag != browsedTag {
-			t.settle(d, how)
+			t.settle(d, how, r.ended[d.channel])
 			return
 		}
 		r.settle(d, how)

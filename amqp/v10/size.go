@@ -4,7 +4,8 @@ import "github.com/understudy-mq/understudy/core/entry"
 
 // A receiver's max-message-size is checked when a message has been encoded, since only then its
 // size is known. The state machine would have dropped a pre-settled delivery by then, so such a
-// link consumes with acknowledgements, and this side acknowledges what it has sent.
+// link consumes with acknowledgements, and this side acknowledges what it has sent. So does every
+// pre-settled link in a sidecar, where a delivery can wait for the client's window.
 
 // sizeUnlimited is larger than any message; some clients write "no limit" as a huge number.
 const sizeUnlimited = 1 << 30

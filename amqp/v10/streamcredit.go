@@ -5,13 +5,17 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/internal/expression"
+	"github.com/understudy-mq/understudy/amqp/internal/frontend"
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/session"
 )
 
 // streamCredit is the sender's state of a link that consumes a stream. The state machine only decides
 // the start offset, so the link's credit is counted here.
-type streamCredit struct{ linkCredit }
+type streamCredit struct {
+	linkCredit
+	remote frontend.Remote // the session that reads the stream, if it is in a sidecar
+}
 
 // linkCredit is the credit of a link whose deliveries the state machine does not count.
 type linkCredit struct {
@@ -26,10 +30,14 @@ var _ endpoint.Taker = (*streamCredit)(nil)
 // read handles a core.EffectReading, which starts or ends a link's stream consumer.
 func (s *sender) read(l *outLink, e *session.Event) {
 	if l.stream == nil {
-		l.stream = &streamCredit{linkCredit{s: s, l: l}}
+		l.stream = &streamCredit{linkCredit: linkCredit{s: s, l: l}}
 		l.reads.Store(true)
 	}
 	from := s.get()
+	if s.remote != nil && l.kept != nil {
+		from = l.kept
+	}
+	l.stream.remote, _ = from.(frontend.Remote)
 	if l.expressions != nil {
 		from = filteringSession{from, expression.All(l.expressions), s.log}
 	}
@@ -52,7 +60,7 @@ func (r *streamCredit) Room() int {
 
 // Dry implements endpoint.Taker.
 func (r *streamCredit) Dry() {
-	if r.draining {
+	if r.draining && (r.remote == nil || !r.remote.Fetches(r.l.channel)) {
 		r.drained()
 		r.s.write()
 	}
@@ -85,6 +93,9 @@ func (r *streamCredit) asked(drain bool) {
 		r.drained()
 	default:
 		r.draining = true
+		if r.remote != nil { // its last answer may be older than a message that was accepted before the drain
+			r.remote.Recheck(r.l.channel)
+		}
 	}
 }
 

@@ -27,10 +27,16 @@ type transaction struct {
 	channel       uint16
 	by            *inLink // the coordinator link that declared the transaction
 	remarksBytes  int     // total size of the annotations in settles
-	settles       []entry.Modify
+	settles       []pendingSettle
 	ending        *ending
 	accepts       []byte // the encoded transactional state that accepts a message
 	rollbackCause string // why the transaction must roll back; "" if it may commit
+}
+
+// pendingSettle is a settlement that waits for the end of its transaction.
+type pendingSettle struct {
+	entry.Modify
+	endedBefore uint32 // the value of receiver.ended for its channel
 }
 
 // ending is the writing goroutine's state of a transaction, from which it builds the reply to the
@@ -41,7 +47,7 @@ type ending struct {
 	fail      bool // the client requested a rollback
 	committed bool
 	why       string // why the transaction was not committed
-	settles   []entry.Modify
+	settles   []pendingSettle
 }
 
 // control processes a message to the transaction coordinator, which begins, commits or rolls back a
@@ -80,6 +86,9 @@ func (r *receiver) declare(l *inLink, delivery uint32) *fault {
 	if channel == 0 {
 		return refuse(limitExceeded, "a connection may have at most %d links and transactions", channelsMax)
 	}
+	if r.ended == nil {
+		r.ended = map[uint16]uint32{}
+	}
 	r.declared++
 	id := binary.BigEndian.AppendUint32(nil, r.declared)
 	t := &transaction{channel: channel, by: l, ending: &ending{}}
@@ -107,6 +116,9 @@ func (r *receiver) discharge(t *transaction, end *ending) {
 	if len(t.settles) > settlesMax && t.rollbackCause == "" {
 		t.rollbackCause = fmt.Sprintf("it has more than %d settlements", settlesMax)
 	}
+	if t.rollbackCause == "" && slices.ContainsFunc(t.settles, r.isStale) {
+		t.rollbackCause = "a link with a delivery of the transaction has been detached: retry the transaction"
+	}
 	end.why = t.rollbackCause
 	r.out.Notify(endingNotice{t.ending, end})
 	if !end.fail && t.rollbackCause == "" {
@@ -116,7 +128,7 @@ func (r *receiver) discharge(t *transaction, end *ending) {
 				settled.Ref = own.Attachment()
 				settled.Channel = terminusChannel
 			}
-			x.Settled = entry.Append(x.Settled, &settled)
+			x.Settled = entry.Append(x.Settled, &settled.Modify)
 		}
 		r.session.Do(x)
 	}
@@ -140,7 +152,7 @@ func (r *receiver) inTransaction(state []byte) (t *transaction, outcome []byte, 
 }
 
 // settle records a settlement that takes effect when the transaction commits.
-func (t *transaction) settle(d delivery, how outcome) {
+func (t *transaction) settle(d delivery, how outcome, endedBefore uint32) {
 	t.remarksBytes += len(how.remarks)
 	if t.remarksBytes > remarksBytesMax {
 		if how.remarks = ""; t.rollbackCause == "" {
@@ -149,19 +161,24 @@ func (t *transaction) settle(d delivery, how outcome) {
 	}
 	next := how.command(d)
 	if n := len(t.settles); n > 0 && how.remarks == "" {
-		if x := &t.settles[n-1]; x.Channel == d.channel && x.Outcome == next.Outcome &&
+		if x := &t.settles[n-1]; x.Channel == d.channel && x.endedBefore == endedBefore && x.Outcome == next.Outcome &&
 			x.Until == next.Until && x.Remarks == nil && x.Last+1 == d.tag {
 			x.Last = d.tag
 			return
 		}
 	}
-	t.settles = append(t.settles, next)
+	t.settles = append(t.settles, pendingSettle{next, endedBefore})
 }
+
+// isStale reports whether a settlement's link has ended. The next link on its channel uses the same tags, so the
+// settlement would then cover other messages.
+func (r *receiver) isStale(x pendingSettle) bool { return r.ended[x.Channel] != x.endedBefore }
 
 // giveBack requeues the deliveries that were settled in a rolled-back transaction. It does so in
 // their original order, because a consumer with credit gets each one again immediately.
-func (r *receiver) giveBack(settles []entry.Modify) {
-	slices.SortFunc(settles, func(a, b entry.Modify) int {
+func (r *receiver) giveBack(settles []pendingSettle) {
+	settles = slices.DeleteFunc(settles, r.isStale)
+	slices.SortFunc(settles, func(a, b pendingSettle) int {
 		return cmp.Or(cmp.Compare(a.Channel, b.Channel), cmp.Compare(a.First, b.First))
 	})
 	for _, x := range settles {

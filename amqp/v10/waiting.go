@@ -57,7 +57,7 @@ func (s *sender) enqueue(l *outLink, question *creditQuestion, e *session.Event)
 	x := l.session
 	x.waiting = append(x.waiting, held{*e, l, question})
 	h := &x.waiting[len(x.waiting)-1]
-	if question == nil && e.Kind == core.EffectDelivered && l.stream == nil && s.held+len(e.Record) > heldBytes {
+	if question == nil && e.Kind == core.EffectDelivered && l.stream == nil && s.remote == nil && s.held+len(e.Record) > heldBytes {
 		h.Record = nil
 	}
 	s.count(l, h.load(), 1)

@@ -23,8 +23,8 @@ func sidecarCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sidecar",
 		Short: "Run beside an application, and hide failovers from it",
-		Long: `Accept AMQP 0-9-1 connections on this host, and keep them open while a node or a whole site fails. The
-application needs no reconnect code. It connects to --listen with its usual login and vhost. One --to is
+		Long: `Accept AMQP 0-9-1 and 1.0 connections on this host, and keep them open while a node or a whole site fails.
+The application needs no reconnect code. It connects to --listen with its usual login and vhost. One --to is
 enough, because the sidecar learns the nodes of both sites.
 
 Flags override the environment (--to is UNDERSTUDY_TO). After SIGTERM or SIGINT, the sidecar serves until the
@@ -37,11 +37,13 @@ code is 1 if it has discarded publishes, or if the standby may lack some.`,
 	var o daemon.SidecarOptions
 	f := cmd.Flags()
 	f.StringVar(&o.Listen, "listen", "127.0.0.1:5672", "listen address for the application; a bare port is on loopback")
-	to := f.StringArray("to", nil, "a node of either site, as amqp://HOST:PORT or amqps://HOST:PORT; repeat it, or separate several by commas")
+	to := f.StringArray("to", nil,
+		"a node of either site, as amqp://HOST:PORT or amqps://HOST:PORT; repeat it, or separate several by commas")
 	f.BoolVar(&o.NoDiscovery, "no-discovery", false, "use only the addresses of --to, and none that the nodes announce")
 	f.DurationVar(&o.OutageTimeout, "outage-timeout", sidecar.DefaultOutageTimeout, "time that an application waits for a node")
 	f.DurationVar(&o.StopTimeout, "stop-timeout", 20*time.Second, "time for the applications and the standby to finish after SIGTERM")
-	f.BoolVar(&o.LongJobs, "long-jobs", false, "keep a local application's connection while its socket is open, even if it misses heartbeats")
+	f.BoolVar(&o.LongJobs, "long-jobs", false,
+		"keep a local application's connection while its socket is open, even if it misses heartbeats")
 	memory := f.String("memory-limit", strconv.Itoa(sidecar.DefaultMemoryLimit>>20)+"MiB", "size of the input and output that are buffered")
 	f.StringVar(&o.Files.CA, "tls-ca", "", "CA that verifies the nodes (PEM; reloaded when it changes; default: the system's CAs)")
 	f.StringVar(&o.Files.Cert, "tls-cert", "", "client certificate for the applications on this host (PEM; reloaded when it changes)")

@@ -466,6 +466,13 @@ const (
 	DeploymentID Gate = 7
 )
 
+// The changes of feature level 7 that concern tracing.
+const (
+	// Before: a message that is published in a transaction is not traced.
+	// After: it keeps its trace context until the commit, which reports its publish.
+	TracedTransactions Gate = 7
+)
+
 // The changes of feature level 7 that concern timers.
 const (
 	// Before: stalls, outages, moves and blocked input count against clients, and a queue's expiry deletes overdue dead letters.

@@ -49,6 +49,37 @@ var samples = []Frame{
 	&Resumed{ResumedV2: ResumedV2{Process: "process"}},
 	&Pace{Seconds: 300},
 	&Move{Address: "a:5672"},
+	&Tunnel{Version: 1, Container: "container", Properties: []byte{2}, ChannelMax: 3, Sole: true, Part: "part", Expiry: 4, Parent: 5},
+	&Opened{
+		User: "user", Cluster: "cluster", Product: "product", Version: "version", Platform: "platform", Address: "address",
+		MessageBytesMax: 1, FrameMax: 2, HeartbeatSeconds: 3, Group: 4, Session: 5, State: 6, Expiry: 7, InFlight: 8, Released: 9,
+		Named: true,
+	},
+	&Opened{ReceivedTime: true},
+	&Opened{KeepInFlight: true},
+	&Command{Of: KindDeclareQueue, Reply: true, Name: "name", Source: "source", Key: "key", Arguments: []byte{1}, Number: 2},
+	&Command{Of: KindProgress, Options: [4]bool{true, false, true}},
+	&Command{Of: KindConsume, Options: [4]bool{true, true}},
+	&Settle{Outcome: 1, First: 2, Last: 3, Multiple: true, Until: 4, Annotations: []byte{5}},
+	&Discharge{Settled: []Settled{{Group: 1, Session: 2, Channel: 3, Settle: Settle{First: 4, Last: 5}}}},
+	&Event{Of: KindReply, Type: 1, Code: 2, Tag: 3, Number: 4, Count: 5, Messages: 6, Name: "name", Text: "text", Tags: []uint64{7}},
+	&Event{Of: KindEvent, Active: true, Redelivered: true},
+	&Event{Of: KindEvent, Active: true, NoAck: true},
+	&Event{Of: KindDelivery, HasMessage: true, Message: Message{
+		Form: 1, Exchange: []byte{2}, RoutingKey: []byte{3}, Properties: []byte{4}, Sections: []byte{5}, BodySize: 6, Failed: 7,
+		Moved:       true,
+		Annotations: []byte{8},
+	}},
+	&Query{ID: 1, About: AboutStream, Name: "name", Other: "other", Flag: true, Channel: 2, Offset: 3, Count: 4, Body: []byte{5}},
+	&Answer{
+		ID: 1, Yes: true, Text: "text", Status: 2, Body: []byte{3},
+		Queue: Queue{Type: "type", Leader: "leader", Replicas: []string{"replica"}, Arguments: []byte{4}, Ready: 5, Consumers: 6,
+			Published: 7},
+		Bindings: []Binding{{Source: "source", Key: "key", Arguments: []byte{8}}},
+		Messages: []Streamed{{Offset: 9, Body: []byte{10}}},
+	},
+	&Answer{Queue: Queue{Durable: true, AutoDelete: true}},
+	&Answer{Queue: Queue{Durable: true, Exclusive: true}},
 }
 
 // Sidecars and nodes of different releases exchange these frames.
@@ -65,12 +96,12 @@ func TestAFrameIsReadWithAndWithoutTheFieldsOfALaterVersion(t *testing.T) {
 	for _, sample := range samples {
 		for _, later := range [][]byte{nil, make([]byte, 16)} {
 			got := reflect.New(reflect.TypeOf(sample).Elem()).Interface().(Frame)
-			if notice, ok := got.(*Notice); ok {
-				notice.Of = sample.Kind()
+			if kind := reflect.ValueOf(got).Elem().FieldByName("Of"); kind.IsValid() {
+				kind.Set(reflect.ValueOf(sample.Kind()))
 			}
 			whole := Append(nil, sample)
 			frame := wire.Frame{Type: wire.FrameMethod, Payload: slices.Concat(whole[7:len(whole)-1], later)}
-			if !Decode(&frame, got) || !reflect.DeepEqual(got, sample) {
+			if !Decode(&frame, got) || fmt.Sprintf("%+v", got) != fmt.Sprintf("%+v", sample) {
 				t.Errorf("%x is read as %+v, want %+v", frame.Payload, got, sample)
 			}
 		}

@@ -14,6 +14,9 @@ func HasReply(id wire.ID, args []byte) bool {
 		wire.IDQueueUnbind, wire.IDBasicQos, wire.IDBasicGet, wire.IDBasicRecover, wire.IDTxSelect, wire.IDTxCommit, wire.IDTxRollback:
 		return true
 	}
+	if isCommand(id) {
+		return len(args) > 0 && args[0]&1 != 0
+	}
 	m := wire.New(id)
 	return m != nil && m.Decode(args) == nil && waits(m)
 }
@@ -51,7 +54,7 @@ func waits(m wire.Method) bool {
 func IsReply(id wire.ID) bool {
 	switch id {
 	case wire.IDBasicDeliver, wire.IDBasicAck, wire.IDBasicNack, wire.IDBasicReturn, wire.IDBasicCancel, wire.IDChannelClose,
-		wire.IDConnectionBlocked, wire.IDConnectionUnblocked:
+		wire.IDConnectionBlocked, wire.IDConnectionUnblocked, KindEvent.ID(), KindDelivery.ID():
 		return false
 	}
 	return true

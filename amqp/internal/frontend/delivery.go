@@ -26,3 +26,14 @@ func Render091(e *session.Event, rec *message.Record, parts [][]byte, traced *en
 	}
 	return parts
 }
+
+// InjectContext adds a trace context to a message for an AMQP 1.0 consumer, and returns its annotations. A bare AMQP 1.0
+// message must not be changed, so it gets an annotation instead of a header.
+func InjectContext(rec *message.Record, annotations []byte, context string) []byte {
+	if rec.Form == message.FormAMQP091 {
+		rec.Properties = message.AddHeader(rec.Properties, endpoint.HeaderTrace, context)
+		return annotations
+	}
+	said, _ := message.ParseTable(annotations)
+	return message.AppendTable(nil, append(said, message.Field{Key: endpoint.HeaderTrace, Value: context}))
+}

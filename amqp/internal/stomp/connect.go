@@ -84,6 +84,9 @@ func (r *receiver) connect(f *frame) *fault {
 	if grant := r.session.Grant(); grant.Named {
 		connected.add("x-session-state", grant.State.String())
 		connected.add("x-session-expiry", fmt.Sprint(grant.Expiry))
+		if hosts := r.opts.Hosts(); len(hosts) > 0 {
+			connected.add("x-session-hosts", strings.Join(hosts, ","))
+		}
 	}
 	r.conn.Outbox().Notify(outputFunc(func(s *sender) {
 		s.frame(connected, nil)

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -137,3 +138,12 @@ func (n *Node) Hosts() []string {
 	}
 	return hosts
 }
+
+// otherSites returns the addresses of the other sites' nodes for clients.
+func (n *Node) otherSites() []string {
+	members := slices.Collect(maps.Values(n.addresses()))
+	return slices.DeleteFunc(n.sitemap.Others(n.cfg.AMQP == ""), func(address string) bool { return slices.Contains(members, address) })
+}
+
+// announcedHosts is the list that every protocol gives its clients: Hosts, and then the other sites.
+func (n *Node) announcedHosts() []string { return append(n.Hosts(), n.otherSites()...) }

@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/tracing"
 	"github.com/understudy-mq/understudy/cmd/internal/site/visitors"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
@@ -33,13 +34,15 @@ func (n *Node) openClients() error {
 		Broker: n.broker,
 		Logger: n.log,
 		Ready:  n.Ready,
-		Hosts:  n.Hosts,
+		Hosts:  n.announcedHosts,
 		Secure: secure,
 	})
 	var delivered func(endpoint.Delivery)
+	var streamed func(string, string, message.Numbered) *core.Step
 	var injected func(*core.Step) string
 	if n.tracer != nil {
 		delivered = n.tracer.Delivered
+		streamed = n.traceStreamed
 		if n.cfg.TraceInject {
 			injected = n.tracer.Context
 		}
@@ -67,7 +70,8 @@ func (n *Node) openClients() error {
 			Product:         n.cfg.Product(),
 			Version:         n.o.Version,
 			ClusterName:     n.ClusterID,
-			Hosts:           func() []string { return append(n.Hosts(), n.site.Failover().StandbyHosts()...) },
+			Hosts:           n.announcedHosts,
+			HasOtherSite:    func() bool { return len(n.otherSites()) > 0 },
 			Referrals:       func() []string { return n.site.Referrals() },
 			SiteHosts:       n.sitemap.Hosts,
 			Replicated:      n.sitemap.Replicated,
@@ -86,6 +90,7 @@ func (n *Node) openClients() error {
 			Watcher:      clientWatcher{n.reports, n.site.Visitors()},
 			Reached:      n.site.Visitors().Reported,
 			Delivered:    delivered,
+			Streamed:     streamed,
 			Context:      injected,
 			TraceID:      tracing.ID,
 		},

@@ -30,7 +30,8 @@ func (n *Node) crowdTask() task.Task {
 	rounds := 0
 	return task.Every("connections on a crowded node", crowdInterval, func(context.Context) {
 		targets := n.sitemap.Relief(n.clients.Open(), n.fitForClients(), movesAtOnce)
-		if rounds++; len(targets) == 0 {
+		rounds++
+		if len(targets) == 0 {
 			rounds = 0
 		}
 		if rounds < crowdedRounds {

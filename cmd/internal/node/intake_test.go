@@ -40,9 +40,17 @@ type intakeProtocol struct {
 func intakeProtocols() map[string]intakeProtocol {
 	const tooLarge = "larger than configured max size"
 	const wrongUserID = "but authenticated user was"
+	direct := func(t *testing.T, n *Node) net.Conn { return connectTo(t, n, "amqp") }
+	over10 := func(dial func(*testing.T, *Node) net.Conn) intakeProtocol {
+		return intakeProtocol{
+			connect:       func(t *testing.T, n *Node, user string) publishFunc { return publisherOver10(t, dial(t, n), user) },
+			envelopeBytes: 8, tooLarge: "exceeds the maximum size", wrongUserID: "user-id is",
+		}
+	}
 	return map[string]intakeProtocol{
 		"AMQP 0-9-1": {connect: publisherOver091, tooLarge: tooLarge, wrongUserID: wrongUserID},
-		"AMQP 1.0":   {connect: publisherOver10, envelopeBytes: 8, tooLarge: "exceeds the maximum size", wrongUserID: "user-id is"},
+		"AMQP 1.0":   over10(direct),
+		"tunnel":     over10(connectProtected),
 		"MQTT":       {connect: publisherOverMQTT, tooLarge: "DISCONNECT 95"},
 		"STOMP":      {connect: publisherOverSTOMP, tooLarge: "max-message-bytes", wrongUserID: wrongUserID},
 		"HTTP":       {connect: publisherOverHTTP, tooLarge: tooLarge, wrongUserID: wrongUserID, blocked: "publishers are blocked"},
@@ -83,9 +91,9 @@ func (c limitHider) Read(b []byte) (int, error) {
 	return n, err
 }
 
-func publisherOver10(t *testing.T, n *Node, user string) publishFunc {
+func publisherOver10(t *testing.T, socket net.Conn, user string) publishFunc {
 	options := &amqp10.ConnOptions{SASLType: amqp10.SASLTypePlain(user, "secret")}
-	conn, err := amqp10.NewConn(t.Context(), limitHider{connectTo(t, n, "amqp")}, options)
+	conn, err := amqp10.NewConn(t.Context(), limitHider{socket}, options)
 	wantSuccess(t, err)
 	s, err := conn.NewSession(t.Context(), nil)
 	wantSuccess(t, err)

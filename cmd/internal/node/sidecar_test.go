@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"net"
 	"net/url"
 	"slices"
 	"strings"
@@ -16,8 +17,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
-// dialProtected connects to a node through a new sidecar.
-func dialProtected(t *testing.T, n *Node) *amqp.Connection {
+// connectProtected returns a socket to a new sidecar of a node.
+func connectProtected(t *testing.T, n *Node) net.Conn {
 	t.Helper()
 	s, err := sidecar.New(sidecar.Options{
 		URLs:        []string{nodetest.Address(n, protocolAMQP)},
@@ -37,7 +38,17 @@ func dialProtected(t *testing.T, n *Node) *amqp.Connection {
 		t.Fatal(err)
 	}
 	go func() { _ = s.Serve(l) }()
-	c, err := nodetest.DialConfig("amqp://guest:guest@"+l.Addr().String(), amqp.Config{})
+	socket, err := nodetest.Connect("tcp", l.Addr().String())
+	wantSuccess(t, err)
+	t.Cleanup(func() { _ = socket.Close() })
+	return socket
+}
+
+// dialProtected connects to a node through a new sidecar.
+func dialProtected(t *testing.T, n *Node) *amqp.Connection {
+	t.Helper()
+	dial := func(_, _ string) (net.Conn, error) { return connectProtected(t, n), nil }
+	c, err := amqp.DialConfig("amqp://guest:guest@sidecar", amqp.Config{Dial: dial})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -53,6 +53,18 @@ func (n *Node) trace() (begin func(string, uint64, *message.Record) []byte, publ
 	}, n.tracer.Published
 }
 
+// traceStreamed implements endpoint.Options.Streamed.
+func (n *Node) traceStreamed(vhost, stream string, m message.Numbered) *core.Step {
+	var r message.Record
+	if message.ParseRecord(m.Record, &r) != nil {
+		return nil
+	}
+	return n.tracer.Streamed(core.Step{Vhost: vhost, Queue: stream, Number: m.Offset}, &r, func() core.Sampling {
+		home, _ := n.VhostHome(vhost)
+		return n.lookups.Sampling(n.tracer.Sampling(), vhost, home.Group, &r)
+	})
+}
+
 // reportSteps passes the steps of traced messages to the tracer. It skips entries that are applied
 // before the node has registered, because they belong to an earlier process. A standby's nodes
 // never register, so there the leader reports the entries that are new since its start.

@@ -14,6 +14,9 @@ import (
 // span returns the span id for one event in a traced message's life, such as its publish or a
 // delivery.
 func span(of trace.TraceID, x *core.Step) trace.SpanID {
+	if isStreamed(x) { // any number of readers can get the message
+		return trace.SpanID(randomBytes(8))
+	}
 	switch x.Kind {
 	case core.StepPublished:
 		return hashed(of, x.Vhost, 0, x.Origin)

@@ -21,11 +21,11 @@ func (t *Tracer) span(m *wire, x *finished) bool {
 		return false
 	}
 	parent := above(o.trace, x.Step)
-	if x.Kind == core.StepPublished {
+	if x.Kind == core.StepPublished || isStreamed(x.Step) {
 		parent = o.parent
 	}
 	m.within(spansOfScope, func() { x.write(m, &o, parent) })
-	if t.step != nil {
+	if t.step != nil && !isStreamed(x.Step) {
 		t.step(operations[x.Kind], x.over.Sub(o.began), o.trace)
 	}
 	return true
@@ -141,6 +141,13 @@ func (x *finished) describe(a attributes, o *origin) {
 	a.text(keyVhost, x.Vhost)
 	a.number(keyNode, x.Node)
 	a.text(keyDestination, x.destination())
+	if x.Client != "" {
+		x.describeClient(a)
+	}
+	if isStreamed(x.Step) {
+		a.number(keyNumber, x.Number)
+		return
+	}
 	a.number(keyGeneration, x.Generation)
 	if x.Number != 0 {
 		a.number(keyNumber, x.Number)
@@ -163,9 +170,6 @@ func (x *finished) describe(a attributes, o *origin) {
 	}
 	if x.Trouble != "" {
 		a.text(keyErrorType, string(x.Trouble))
-	}
-	if x.Client != "" {
-		x.describeClient(a)
 	}
 }
 

@@ -40,6 +40,7 @@ type Tracer struct {
 	sampling atomic.Pointer[core.Sampling]
 	step     func(string, time.Duration, [16]byte)
 	begun    limit
+	streamed limit // a replay of a stream must not use up the limit of new messages
 
 	finished chan finished
 	hurry    task.Signal // wakes the worker when finished is half full
@@ -88,6 +89,7 @@ func begin(o Options) (*Tracer, error) {
 		node:     o.Node,
 		step:     o.Step,
 		begun:    limit{limit: float64(o.PerSecondMax)},
+		streamed: limit{limit: float64(o.PerSecondMax)},
 		finished: make(chan finished, batching("MAX_QUEUE_SIZE", finishedMax, spansMax)),
 		hurry:    task.NewSignal(),
 		quit:     make(chan struct{}),
@@ -113,9 +115,11 @@ func (t *Tracer) Configure(trace string, perSecondMax int64) {
 	}
 	sampling, _ := samplingOf(trace, t.exporter.log)
 	t.sampling.Store(&sampling)
-	t.begun.mu.Lock()
-	defer t.begun.mu.Unlock()
-	t.begun.limit = float64(perSecondMax)
+	for _, l := range []*limit{&t.begun, &t.streamed} {
+		l.mu.Lock()
+		l.limit = float64(perSecondMax)
+		l.mu.Unlock()
+	}
 }
 
 // Begin decides whether a newly received message is traced. It returns the value for
@@ -143,6 +147,29 @@ func (t *Tracer) Begin(s core.Sampling, r *message.Record, able func() bool) []b
 	o := origin{trace: p.trace, parent: p.span, began: now, node: t.node}
 	return o.encode()
 }
+
+// Streamed completes the step for the delivery of a stream's message, or returns nil if that is not traced. A stream
+// keeps no trace context but the one in the message. sampling is called only if that one is sampled.
+func (t *Tracer) Streamed(x core.Step, r *message.Record, sampling func() core.Sampling) *core.Step {
+	var p parent
+	if found, _ := p.read(r.Properties); !found || !p.sampled || sampling().Off {
+		return nil
+	}
+	now := time.Now()
+	if !t.streamed.take(now) {
+		return nil
+	}
+	o := origin{trace: p.trace, parent: p.span, began: now, node: t.node}
+	step := x // only this copy is on the heap
+	step.Kind = core.StepDelivered
+	step.Trace = string(o.encode())
+	step.Node = t.node
+	step.Applied = now.UnixNano()
+	return &step
+}
+
+// isStreamed reports whether Streamed has made a step. It has no publish to refer to.
+func isStreamed(x *core.Step) bool { return x.Kind == core.StepDelivered && x.Origin == 0 }
 
 // randomBytes returns a random id of n non-zero bytes.
 func randomBytes(n int) []byte {

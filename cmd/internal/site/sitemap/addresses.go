@@ -30,16 +30,31 @@ type site struct {
 // Hosts returns the addresses of this cluster and of the other sites, for clients with or without TLS.
 func (s *Service) Hosts(secure bool) []string {
 	s.noteUse()
+	return appendNew(listFor(s.Own(), secure), listFor(s.reported(), secure), 2*addressesPerSite)
+}
+
+// Others returns the addresses of the other sites, sorted.
+func (s *Service) Others(secure bool) []string {
+	own := listFor(s.Own(), secure)
+	others := slices.DeleteFunc(listFor(s.reported(), secure), func(address string) bool { return slices.Contains(own, address) })
+	slices.Sort(others)
+	return others
+}
+
+// reported returns the addresses of which the members have heard.
+func (s *Service) reported() wire.ClientAddresses {
 	lists := []wire.ClientAddresses{s.heard()}
 	for _, r := range s.lastReports() {
 		lists = append(lists, r.Heard)
 	}
-	own := s.Own()
-	other := union(append(lists, s.o.Referrals())...)
+	return union(append(lists, s.o.Referrals())...)
+}
+
+func listFor(addresses wire.ClientAddresses, secure bool) []string {
 	if secure {
-		return appendNew(own.Secure, other.Secure, 2*addressesPerSite)
+		return addresses.Secure
 	}
-	return appendNew(own.Plain, other.Plain, 2*addressesPerSite)
+	return addresses.Plain
 }
 
 // Own implements wire.AddressBook. It reads no state machine, which could delay a heartbeat.

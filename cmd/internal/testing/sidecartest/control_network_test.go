@@ -90,6 +90,17 @@ func (h *hop) pass(ctx context.Context, to string) (string, error) {
 	return to, nil
 }
 
+// gated is a connection that is not read while its hop holds.
+type gated struct {
+	net.Conn
+	h *hop
+}
+
+func (g gated) Read(b []byte) (int, error) {
+	_, _ = g.h.pass(context.Background(), "") // the read reports a closed connection
+	return g.Conn.Read(b)
+}
+
 // dialThrough connects to an address by way of hops.
 func dialThrough(ctx context.Context, address string, hops ...*hop) (_ net.Conn, err error) {
 	for _, h := range hops {

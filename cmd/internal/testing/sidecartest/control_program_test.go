@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	amqp10 "github.com/Azure/go-amqp"
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/internal/task"
@@ -16,27 +17,41 @@ import (
 
 // role is a kind of application. run returns nil when its connection has done its work.
 type role struct {
-	name string
-	run  func(*actor, *amqp.Channel) error
+	name  string
+	run   func(*actor, *amqp.Channel) error
+	run10 func(*actor, *amqp10.Session) error // replaces run for AMQP 1.0
 }
 
 var roles = []role{
-	{"publisher", func(a *actor, ch *amqp.Channel) error { return a.publishAll(ch) }},
-	{"confirmed", func(a *actor, ch *amqp.Channel) error {
+	{name: "publisher", run: (*actor).publishAll},
+	{name: "confirmed", run: func(a *actor, ch *amqp.Channel) error {
 		if err := ch.Confirm(false); err != nil {
 			return err
 		}
 		return a.publishAll(ch)
 	}},
-	{"short-lived", func(a *actor, ch *amqp.Channel) error {
+	{name: "short-lived", run: func(a *actor, ch *amqp.Channel) error {
 		if _, err := ch.QueueDeclare(a.results(), true, false, false, false, nil); err != nil {
 			return err
 		}
 		return a.publish(ch)
 	}},
-	{"worker", func(a *actor, ch *amqp.Channel) error { return a.work(ch, false) }},
-	{"transacted", func(a *actor, ch *amqp.Channel) error { return a.work(ch, true) }},
-	{"reader", (*actor).read},
+	{name: "worker", run: func(a *actor, ch *amqp.Channel) error { return a.work(ch, false) }},
+	{name: "transacted", run: func(a *actor, ch *amqp.Channel) error { return a.work(ch, true) }},
+	{name: "reader", run: (*actor).read},
+
+	{name: "publisher", run10: func(a *actor, s *amqp10.Session) error { return a.send10(s, amqp10.SenderSettleModeSettled, false) }},
+	{name: "confirmed", run10: func(a *actor, s *amqp10.Session) error { return a.send10(s, amqp10.SenderSettleModeUnsettled, false) }},
+	{name: "short-lived", run10: func(a *actor, s *amqp10.Session) error { return a.send10(s, amqp10.SenderSettleModeSettled, true) }},
+	{name: "worker", run10: (*actor).work10},
+	{name: "reader", run10: (*actor).read10},
+}
+
+func (r role) String() string {
+	if r.run10 != nil {
+		return r.name + "-1.0"
+	}
+	return r.name
 }
 
 // actor is an application with a plain reconnect loop.
@@ -75,15 +90,18 @@ func (r recorder) Write(b []byte) (int, error) {
 // lostInSocket reports whether a lost message had no acknowledgement, and was last in the application's socket.
 func (a *actor) lostInSocket(body string) bool {
 	frame := fmt.Sprintf("\x03\x00\x01\x00\x00\x00%c%s\xce", len(body), body)
+	if a.run10 != nil {
+		frame = fmt.Sprintf("\x00\x53\x75\xa0%c%s", len(body), body)
+	}
 	if a.name == "reader" {
 		return strings.Contains(a.received.String(), frame)
 	}
 	return a.name == "publisher" && !strings.Contains(a.sent.String(), frame)
 }
 
-func (a *actor) jobs() string { return a.front + "." + a.name + ".jobs" }
+func (a *actor) jobs() string { return a.front + "." + a.String() + ".jobs" }
 
-func (a *actor) results() string { return a.front + "." + a.name + ".results" }
+func (a *actor) results() string { return a.front + "." + a.String() + ".results" }
 
 func (a *actor) note(list *[]string, text string) {
 	a.mu.Lock()
@@ -93,6 +111,12 @@ func (a *actor) note(list *[]string, text string) {
 
 func (a *actor) loop() {
 	for try := 0; a.w.running.Err() == nil; a.w.pause() {
+		if a.run10 != nil {
+			if !a.connect10(try) {
+				try++
+			}
+			continue
+		}
 		conn, err := amqp.DialConfig("amqp://ann:secret@broker", amqp.Config{Heartbeat: 30 * time.Second,
 			Dial: func(_, _ string) (net.Conn, error) { return a.dial(try) }})
 		if err != nil {

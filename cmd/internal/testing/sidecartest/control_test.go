@@ -308,7 +308,7 @@ func (w *world) outcomeOf(a *actor) (o outcome) {
 		due = w.fed
 	}
 	if len(results)+len(a.got) == 0 {
-		w.Errorf("the %s %s has done nothing", a.front, a.name)
+		w.Errorf("the %s %s has done nothing", a.front, a.role)
 	}
 	for _, body := range due {
 		at := slices.Index(present, body)
@@ -324,7 +324,7 @@ func (w *world) outcomeOf(a *actor) (o outcome) {
 func (w *world) compare(direct, protected *actor) {
 	control, got := w.outcomeOf(direct), w.outcomeOf(protected)
 	worse := func(what string, got, control []string) {
-		w.Errorf("%s: %s through the sidecar: %q; directly: %q", direct.name, what, got, control)
+		w.Errorf("%s: %s through the sidecar: %q; directly: %q", direct.role, what, got, control)
 	}
 	// A direct connection that another fault has just cut or delayed escapes a freeze by luck. The sidecar hides that
 	// fault, and without acknowledgements it cannot save the messages in the application's socket.

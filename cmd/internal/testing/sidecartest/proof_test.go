@@ -3,6 +3,7 @@ package sidecartest
 import (
 	"flag"
 	"math/rand/v2"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -71,7 +72,9 @@ func TestAProgramNoticesNoCut(t *testing.T) {
 	}
 }
 
-func TestAProgramNoticesNoChangeOfItsNode(t *testing.T) {
+func TestAProgramNoticesNoChangeOfItsNode(t *testing.T) { noticesNoChange(t, (*site).play) }
+
+func noticesNoChange(t *testing.T, play func(s *site, address string, seed uint64, around func(move int, write func())) []string) {
 	withoutOutput := func(s *site, write, operation func()) {
 		s.relay.set(unheard)
 		write()
@@ -98,11 +101,11 @@ func TestAProgramNoticesNoChangeOfItsNode(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				withSite(t, func(s *site) {
 					once := name == "switchover" || name == "failover"
-					want := s.play(s.direct(), seed, undisturbed)
+					want := play(s, s.direct(), seed, undisturbed)
 					if once {
 						s.addStandby(name == "failover")
 					}
-					got := s.play(s.address, seed, func(move int, write func()) {
+					got := play(s, s.address, seed, func(move int, write func()) {
 						if move%10 != int(seed%10) || (once && move/10 != 2) || s.alarm.Load() {
 							write()
 							return
@@ -110,9 +113,21 @@ func TestAProgramNoticesNoChangeOfItsNode(t *testing.T) {
 						disturb(s, write)
 						s.relay.set(nil)
 					})
-					s.compare(name, *firstSeed+i, got, want)
+					if name == "failover" { // it makes a stream's offsets jump
+						got, want = withoutOffsets(got), withoutOffsets(want)
+					}
+					s.compare(name, seed, got, want)
 				})
 			})
 		}
 	}
+}
+
+var streamOffset = regexp.MustCompile(`\{x-stream-offset [\d*]+}`)
+
+func withoutOffsets(transcript []string) (rest []string) {
+	for _, move := range transcript {
+		rest = append(rest, streamOffset.ReplaceAllString(move, ""))
+	}
+	return rest
 }

@@ -24,6 +24,7 @@ const (
 	idMark    wire.ID = 0xF000<<16 | 5
 	idNote    wire.ID = 0xF000<<16 | 11
 	idMove    wire.ID = 0xF000<<16 | 15
+	idQuery   wire.ID = 0xF000<<16 | 18
 )
 
 var versionAndSeed = regexp.MustCompile(`\x02\x1a[A-Z2-7]{26}`)
@@ -118,7 +119,7 @@ func methodOf(f *wire.Frame) wire.ID {
 
 // fromApplication reports whether a frame is part of the application's conversation.
 func fromApplication(f *wire.Frame) bool {
-	return f.Type != wire.FrameHeartbeat && methodOf(f).Class() != 0xF000
+	return f.Type != wire.FrameHeartbeat && (methodOf(f).Class() != 0xF000 || f.Channel != 0)
 }
 
 func (l *link) decide(f *wire.Frame, up bool) (v verdict) {

@@ -26,8 +26,8 @@ func TestADrainLetsAWorkerFinish(t *testing.T) {
 		a := s.application().declare("jobs", "results")
 		a.publish("jobs", 0, 1)
 		job := a.take("jobs")
-		forwarded := s.connect(s.address)
-		_, _ = forwarded.Write([]byte("AMQP\x03\x01\x00\x00"))
+		s.addFragmentedVhost()
+		forwarded := s.application10In(fragmented).socket
 		began, stopped := time.Now(), s.drain()
 		time.Sleep(4 * time.Second)
 		second := s.application()

@@ -165,21 +165,13 @@ func TestDamagedFramesOfTheExtensionHarmNoOtherConnection(t *testing.T) {
 	})
 }
 
-func TestOtherTrafficIsForwardedAndCounted(t *testing.T) {
+func TestOtherTrafficIsForwarded(t *testing.T) {
 	withSite(t, func(s *site) {
-		const header10 = "AMQP\x03\x01\x00\x00"
 		nc := s.connect(s.address)
-		_, err := nc.Write([]byte(header10))
+		_, err := nc.Write([]byte("AMQP\x01\x01\x00\x0a"))
 		s.must(err)
-		if answer, _ := io.ReadAll(io.LimitReader(nc, 8)); string(answer) != header10 {
-			s.Errorf("AMQP 1.0 got %q", answer)
-		}
-		if stats := s.sidecar.Stats(); stats.Unprotected != 1 || stats.Protected != 0 {
-			s.Errorf("%+v", stats)
-		}
-		s.restart()
-		if _, err := io.ReadAll(nc); err != nil {
-			s.Errorf("the connection has not ended in order: %v", err)
+		if answer, err := io.ReadAll(nc); err != nil || !bytes.HasPrefix(answer, []byte("AMQP")) {
+			s.Errorf("AMQP 0-10 got %q and %v, and not the node's protocol header", answer, err)
 		}
 	})
 }

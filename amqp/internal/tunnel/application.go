@@ -1,0 +1,106 @@
+package tunnel
+
+import (
+	"net"
+	"sync"
+	"sync/atomic"
+
+	"github.com/understudy-mq/understudy/amqp/internal/exact"
+	"github.com/understudy-mq/understudy/session"
+)
+
+// Carrier is the sidecar's connection that carries one Session. Its methods are safe from any goroutine.
+type Carrier interface {
+	// Opened returns the last node's description of the session.
+	Opened() *exact.Opened
+	// Ask sends a query, again after each resume, and calls answered once. The answer is nil if the session has ended.
+	// answered must not block. If waits is set, the output must not keep the answer from being read.
+	Ask(q exact.Query, waits bool, answered func(*exact.Answer)) (cancel func())
+	// AwaitStored returns when a node has stored the input so far, and reports false if the session has ended first.
+	AwaitStored() bool
+	// ExcusesSilence reports whether the application may miss its heartbeats at present.
+	ExcusesSilence() bool
+}
+
+// Application is the state that the sessions of one application's connection share.
+type Application struct {
+	Flow session.Flow // for its front end
+
+	local, remote net.Addr
+	buffered      *atomic.Int64
+	share         func() uint32
+
+	mu       sync.Mutex
+	changed  sync.Cond
+	sessions []*Session // the connection's own is the first
+	held     int        // the bytes of the deliveries that the front end has not sent
+	awaited  int        // the replies for which the front end waits
+	over     bool
+}
+
+// NewApplication returns the Application with a socket. buffered counts the memory of its messages, and share
+// returns the bytes that its deliveries may take at present.
+func NewApplication(socket net.Conn, buffered *atomic.Int64, share func() uint32) *Application {
+	a := &Application{local: socket.LocalAddr(), remote: socket.RemoteAddr(), buffered: buffered, share: share}
+	a.changed.L = &a.mu
+	return a
+}
+
+// NewSession returns a session without an endpoint, and its Pipe.
+func (a *Application) NewSession() (*Session, *Pipe) {
+	s := &Session{app: a}
+	s.readable.L = &a.mu
+	return s, &Pipe{s: s}
+}
+
+// hold adds to the bytes of the deliveries that wait in the front end. a.mu is held.
+func (a *Application) hold(bytes int) {
+	if a.over {
+		return
+	}
+	a.held += bytes
+	a.buffered.Add(int64(bytes))
+	if bytes < 0 {
+		a.changed.Broadcast()
+	}
+}
+
+func (a *Application) isIdle() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.held == 0
+}
+
+// End is called when the front end has stopped. It detaches the sessions that are left.
+func (a *Application) End() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.hold(-a.held)
+	a.over = true
+	for len(a.sessions) > 0 {
+		a.sessions[0].detach()
+	}
+}
+
+// Refresh gives each session's node a new secret of the user.
+func (a *Application) Refresh(secret string) error {
+	a.mu.Lock()
+	sessions := append([]*Session(nil), a.sessions...)
+	a.mu.Unlock()
+	for i, s := range sessions {
+		if err := s.refresh(secret); err != nil && i == 0 { // a part's endpoint learns of its own failure
+			return err
+		}
+	}
+	return nil
+}
+
+// groupOf returns the Raft group in which one of the sessions has an id, or 0. a.mu is held.
+func (a *Application) groupOf(id uint64) uint64 {
+	for _, s := range a.sessions {
+		if s.attachment.Session == id && id != 0 {
+			return s.attachment.Group
+		}
+	}
+	return 0
+}
