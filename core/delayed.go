@@ -57,14 +57,22 @@ type delayed struct {
 func (x *delayed) key(dst []byte) []byte { return keyOf(dst, tableDelayed, uint64(x.Vhost), x.ID) }
 
 func (x *delayedRow) code(c *rowCoder) {
+	x.codeBeforeLoc(c)
+	if !c.hashing {
+		c.u64((*uint64)(&x.Loc))
+	}
+	x.codeAfterLoc(c)
+}
+
+func (x *delayedRow) codeBeforeLoc(c *rowCoder) {
 	c.u32(&x.Vhost)
 	c.u64(&x.ID)
 	c.i64(&x.Until)
 	c.u32(&x.Queue)
 	c.u64(&x.Number)
-	if !c.hashing {
-		c.u64((*uint64)(&x.Loc))
-	}
+}
+
+func (x *delayedRow) codeAfterLoc(c *rowCoder) {
 	c.u32(&x.Size)
 	c.u32(&x.Flags)
 	c.str(&x.Exchange)

@@ -104,6 +104,12 @@ func (v *vhost) unpackDelayed(r *packed.Row) *delayed {
 	}
 	x := &delayed{meta: meta{stored: true, packed: true}, vhost: v}
 	x.code(&rowCoder{buf: r.Texts[textRest]})
+	x.restore(r)
+	return x
+}
+
+// restore sets the fields that a packed row keeps apart.
+func (x *delayedRow) restore(r *packed.Row) {
 	x.ID = r.Number
 	x.Until = int64(r.Values[valueUntil])
 	x.Number = r.Values[valueNumber]
@@ -112,7 +118,6 @@ func (v *vhost) unpackDelayed(r *packed.Row) *delayed {
 	x.Body = r.Values[valueBody]
 	x.Died = int64(r.Values[valueDied])
 	x.Annotations.Key = string(r.Texts[textKey])
-	return x
 }
 
 // packedRowOf is the reverse of unpackDelayed. The result is valid until m.coder is used again.
@@ -196,22 +201,34 @@ func (m *Machine) packDelayed(x *delayed) {
 	if !x.packable() || (!x.packed && d.unpacked.len() <= m.bounds.unpacked) {
 		return
 	}
-	if d.packed == nil {
-		d.packed = packed.NewRankedTable(delayedValues)
-		d.open = map[uint64]*delayed{}
-	}
 	x.gone = true
 	d.remove(x)
 	x.packed = true
 	v.delays.set(&x.timer, 0)
-	d.packed.Add(new(m.packedRowOf(x.delayedRow)))
-	if q := v.queue[x.Queue]; q != nil {
+	q := v.queue[x.Queue]
+	if q != nil {
 		q.unlistDelayed(x)
-		if q.delayed.packed == nil {
-			q.delayed.packed = packed.NewTable(0)
-		}
-		q.delayed.packed.Add(&packed.Row{Number: x.ID})
 	}
+	d.addPacked(new(m.packedRowOf(x.delayedRow)), q)
+}
+
+// addPacked adds a message's packed row to its vhost, and to its queue unless q is nil.
+func (d *vhostDelayed) addPacked(r *packed.Row, q *queue) {
+	if d.packed == nil {
+		d.packed = packed.NewRankedTable(delayedValues)
+		d.open = map[uint64]*delayed{}
+	}
+	d.packed.Add(r)
+	if q == nil {
+		return
+	}
+	if q.delayed == nil {
+		q.delayed = &queueDelayed{}
+	}
+	if q.delayed.packed == nil {
+		q.delayed.packed = packed.NewTable(0)
+	}
+	q.delayed.packed.Add(&packed.Row{Number: r.Number})
 }
 
 // queueDelayed has the messages of a queue that wait for a retry, their delivery time, a dead-letter route

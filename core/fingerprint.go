@@ -67,8 +67,11 @@ func (m *Machine) rowHash(o object) uint64 {
 	}
 	o.code(&m.coder)
 	t.weight = uint16(min(len(m.coder.buf)/rowBytes, math.MaxUint16))
-	return mix(xxhash.Sum64(m.coder.buf), mixD)
+	return hashOfEncoded(m.coder.buf)
 }
+
+// hashOfEncoded returns the hash of a row's key and value, which has no log locations.
+func hashOfEncoded(row []byte) uint64 { return mix(xxhash.Sum64(row), mixD) }
 
 // touch notes that an object changed in this entry.
 func (m *Machine) touch(o object) { m.touchInline(o, o.state()) }

@@ -292,6 +292,7 @@ var derived = map[string]string{
 	"Machine.queuesChangedAt":      "for previews only: no command reads it",
 	"exchange.changedAt":           "for previews only: no command reads it",
 	"binding.changedAt":            "for previews only: no command reads it",
+	"Machine.loading":              "empty once the state is loaded",
 	"Machine.looping":              "for the operator only: no command reads it",
 	"exchange.owners":              "from bindings",
 	"queue.heldBack":               "for listings only: no command reads it",

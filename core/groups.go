@@ -170,7 +170,7 @@ func (v *vhost) loadGroups() error {
 	if len(v.groupSources) == 0 {
 		return nil
 	}
-	v.eachDelayed(func(x *delayed) {
+	v.eachDelayedInQueue(func(x *delayed) {
 		if q := x.groupedQueue(); q != nil {
 			q.groups.Delay(q.groupOf(x.Number), v.header.Stamp)
 		}

@@ -134,6 +134,11 @@ func (m *Machine) Contents(from, to uint64, visit func(loc message.Loc, size uin
 }
 
 func (m *Machine) contents(visit func(loc message.Loc, size uint32)) {
+	m.contentsWith((*vhost).eachDelayed, visit)
+}
+
+// contentsWith is like contents, but has only the delayed messages that eachDelayed visits.
+func (m *Machine) contentsWith(eachDelayed func(*vhost, func(*delayed)), visit func(loc message.Loc, size uint32)) {
 	parts := func(list []message.Part) {
 		for i := range list {
 			visit(list[i].Loc, list[i].Size)
@@ -146,7 +151,7 @@ func (m *Machine) contents(visit func(loc message.Loc, size uint32)) {
 		for _, x := range v.pendingPurges {
 			x.list.Each(func(r ready.Ref) { visit(message.Loc(r.Loc), r.Size) })
 		}
-		v.eachDelayed(func(x *delayed) { x.visit(visit) })
+		eachDelayed(v, func(x *delayed) { x.visit(visit) })
 		v.eachStored(func(x *storedMessage) { x.visit(visit) })
 		v.eachDeferred(func(x *deferredCommand) { x.visit(visit) })
 		if v.pulls != nil {

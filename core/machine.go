@@ -94,6 +94,8 @@ type Machine struct {
 	agenda
 	current
 	scratch
+
+	loading loading
 }
 
 // config does not change while entries are applied.

@@ -84,6 +84,8 @@ type rowCoder struct {
 	hashing  bool      // encode for the fingerprint, which omits log locations
 	gathered *gathered // the digest that replaces a channel's open transaction when hashing
 	err      error
+
+	borrowing bool // decoded byte slices refer to the input
 }
 
 func (c *rowCoder) fail(what string) {
@@ -100,6 +102,10 @@ func (c *rowCoder) tail(set bool) bool { return (c.encoding && set) || (!c.encod
 func (c *rowCoder) u64(v *uint64) {
 	if c.encoding {
 		c.buf = binary.AppendUvarint(c.buf, *v)
+		return
+	}
+	if len(c.buf) > 0 && c.buf[0] < 0x80 { // most numbers have one byte
+		*v, c.buf = uint64(c.buf[0]), c.buf[1:]
 		return
 	}
 	x, n := binary.Uvarint(c.buf)
@@ -170,18 +176,22 @@ func (c *rowCoder) str(v *string) {
 		c.buf = append(c.buf, *v...)
 		return
 	}
-	*v = string(c.view())
+	if text := c.view(); *v != string(text) { // a row that is reused often has the text already
+		*v = string(text)
+	}
 }
 
-// bytes encodes or decodes a byte slice. Decoding copies it, because the input is the store's
-// memory.
+// bytes encodes or decodes a byte slice. Unless the coder is borrowing, decoding copies it, because the
+// input is the store's memory.
 func (c *rowCoder) bytes(v *[]byte) {
 	if c.encoding {
 		c.buf = binary.AppendUvarint(c.buf, uint64(len(*v)))
 		c.buf = append(c.buf, *v...)
 		return
 	}
-	*v = append([]byte(nil), c.view()...)
+	if *v = c.view(); !c.borrowing {
+		*v = append([]byte(nil), *v...)
+	}
 }
 
 func (c *rowCoder) view() []byte {

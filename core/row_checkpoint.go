@@ -303,6 +303,7 @@ func RowContents(key, value []byte, visit func(message.Loc, uint32)) error {
 		visitParts(row.Contents, visit)
 	case tableDelayed:
 		var row delayedRow
+		c.borrowing = true
 		row.code(&c)
 		row.visit(visit)
 	case tableStored:

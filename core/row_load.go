@@ -17,7 +17,8 @@ func (m *Machine) Load(key, value []byte) error {
 	if len(key) == 0 {
 		return fmt.Errorf("%w: empty key", ErrRow)
 	}
-	c := &rowCoder{buf: value}
+	c := &m.loading.decoder
+	*c = rowCoder{buf: value}
 	m.loadRow(table(key[0]), c)
 	if c.err == nil && len(c.buf) > 0 {
 		c.fail("extra bytes after the last field")
@@ -282,29 +283,6 @@ func (m *Machine) loadReady(c *rowCoder) {
 	q.ready.lane(int(lane)).Load(&m.queuePool, uint32(owner[2]), refs)
 }
 
-func (m *Machine) loadDelayed(c *rowCoder) {
-	var row delayedRow
-	row.code(c)
-	v := m.vhostOf(c, row.Vhost)
-	if v == nil {
-		return
-	}
-	q := v.queue[row.Queue]
-	missing := q == nil && row.Died == 0 && row.To == 0
-	wrongPriority := q != nil && !q.ready.has(priorityOf(&ready.Ref{Flags: row.Flags}))
-	if row.Queue != 0 && (missing || wrongPriority) {
-		c.fail("a delayed message's queue is missing, or does not support its priority")
-		return
-	}
-	if row.ID <= v.delayed.newest() {
-		c.fail("a delayed message is out of order")
-		return
-	}
-	x := v.addDelayed(row)
-	x.stored = true
-	m.packDelayed(x)
-}
-
 func (m *Machine) loadPolicy(c *rowCoder) {
 	p := &policy{meta: meta{stored: true}}
 	p.code(c)
@@ -390,10 +368,7 @@ func (m *Machine) Loaded() error {
 		}
 	}
 	slices.SortFunc(m.dedup.windows.list, func(a, b *window) int { return cmp.Compare(a.Chunk, b.Chunk) })
-	m.live.buckets = m.live.buckets[:0]
-	m.contents(func(loc message.Loc, size uint32) { m.live.add(uint64(loc), size) })
-	m.eachUnpacked(func(o object) { o.state().hash = m.rowHash(o) })
-	m.fingerprint = m.Recompute()
+	m.countLoaded()
 	m.eachUnpacked(func(o object) {
 		if x, ok := o.(timed); ok {
 			m.schedule(x)
@@ -403,6 +378,22 @@ func (m *Machine) Loaded() error {
 		m.representDelays(v)
 	}
 	return nil
+}
+
+// countLoaded completes the references to the log and the fingerprint. loadPacked has counted the packed
+// delayed messages.
+func (m *Machine) countLoaded() {
+	unpacked := func(v *vhost, visit func(*delayed)) { v.delayed.unpacked.each(visit) }
+	m.contentsWith(unpacked, func(loc message.Loc, size uint32) { m.live.add(uint64(loc), size) })
+	m.fingerprint = m.loading.hashes + m.refHashes()
+	m.loading = loading{}
+	m.eachUnpacked(func(o object) {
+		o.state().hash = m.rowHash(o)
+		m.fingerprint += o.state().hash
+	})
+	for _, v := range m.vhosts {
+		v.eachPackedAnnotations(func(o object) { m.fingerprint += m.rowHash(o) })
+	}
 }
 
 // countHoldings adds a loaded channel's unsettled deliveries and open transaction to the totals of

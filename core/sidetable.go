@@ -110,11 +110,7 @@ func (v *vhost) eachReference(visit func(ready.Ref)) {
 	for _, x := range v.pendingPurges {
 		x.list.Each(visit)
 	}
-	v.eachDelayed(func(x *delayed) {
-		if x.Queue != 0 {
-			visit(x.ref())
-		}
-	})
+	v.eachDelayedInQueue(func(x *delayed) { visit(x.ref()) })
 	for s := range v.sessions.all() {
 		for _, h := range s.channels {
 			h.flight.Each(func(_ uint64, r *ledger.Record) { visit(r.Ref) })

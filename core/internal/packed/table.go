@@ -92,6 +92,12 @@ func (t *Table) Get(number uint64) *Row {
 	return t.read(t.blocks[p.block], p.record)
 }
 
+// Value returns value k of a row, which must exist. Unlike Get, it does not expand the texts.
+func (t *Table) Value(number uint64, k int) uint64 {
+	p, _ := t.search(number)
+	return t.blocks[p.block].At(p.record, fieldValues+k)
+}
+
 // After returns the first row with a higher number, or nil.
 func (t *Table) After(number uint64) *Row { return t.Get(t.Next(number)) }
 
