@@ -120,9 +120,11 @@ func (s *site) liveHeap() (bytes float64) {
 	return bytes
 }
 
-// TestTheMemoryOfEachKind reports the growth of the whole heap, with the store's caches.
+// TestTheMemoryOfEachKind reports the growth of the whole heap, with the store's caches. It also compares
+// the CPU time of a restart with that for the two kinds of message that have no data of their own.
 func TestTheMemoryOfEachKind(t *testing.T) {
 	for _, size := range []int{*messages / 10, *messages} {
+		restarts := map[string]float64{}
 		for _, k := range kinds {
 			if k.goal == 0 {
 				continue
@@ -133,11 +135,23 @@ func TestTheMemoryOfEachKind(t *testing.T) {
 				empty := s.liveHeap()
 				must(t, s.fillAll(size))
 				_, err := s.first.Terminate(t.Context()) // its checkpoint packs the last messages
-				must(t, errors.Join(err, s.first.Start(), s.first.WaitReady(t.Context())))
+				must(t, errors.Join(err, s.first.Start(), s.awaitReady(s.first)))
+				restarts[k.name] = cpuOf(t, s.first.Pid()).Seconds() * 1e6 / float64(size)
+				t.Logf("a restart takes %.2f µs of CPU a message%s", restarts[k.name], ratiosOf(restarts, k.name))
 				t.Logf("%.1f bytes of memory a message; the goal is %d", (s.liveHeap()-empty)/float64(size), k.goal)
 			})
 		}
 	}
+}
+
+// ratiosOf compares a kind's cost with those of the plain kinds that have been measured.
+func ratiosOf(costs map[string]float64, name string) (text string) {
+	for _, plain := range []string{withDeadLetters.name, "plain"} {
+		if plain != name && costs[plain] > 0 {
+			text += fmt.Sprintf(", %.1f times %s", costs[name]/costs[plain], plain)
+		}
+	}
+	return text
 }
 
 func TestRabbitMQWithTheSmallerBacklog(t *testing.T) {
