@@ -27,6 +27,7 @@ func (g *Group) applyContained(index uint64, data []byte) (err error) {
 	err = g.m.Apply(index, data, &g.fx)
 	if m, ok := g.m.(*core.Machine); ok && err == nil {
 		g.feeds.Separate(m, index, &g.fx)
+		g.level.Store(m.Level())
 	}
 	return err
 }

@@ -314,6 +314,39 @@ func TestCoreMachineTravelsBySnapshot(t *testing.T) {
 	to.allIntact()
 }
 
+func TestTheLevelFollowsTheStateAndIsReadWithoutItsLock(t *testing.T) {
+	check := func(b *broker, when string, want uint64) {
+		t.Helper()
+		b.g.View(func(m *core.Machine) {
+			if got := b.g.Level(); got != want || m.Level() != want {
+				t.Errorf("%s: the level is %d, and that of the state %d, want %d", when, got, m.Level(), want)
+			}
+		})
+	}
+	first := core.New(brokerGroup).Level()
+	source, to := newBroker(t, vfs.NewMem()), newBroker(t, vfs.NewMem())
+	source.setUp()
+	check(source, "at first", first)
+	source.apply(0, 0, encode(&entry.LevelRaise{Level: entry.Level}))
+	check(source, "after a rise", entry.Level)
+	source.checkpoint()
+	source.restart()
+	check(source, "after a restart", entry.Level)
+
+	s, err := source.g.Snapshot()
+	source.must(err)
+	var stream bytes.Buffer
+	_, err = s.WriteTo(&stream)
+	source.must(err)
+	source.must(s.Close())
+	index, term, _, err := to.g.Stage(t.Context(), &stream)
+	to.must(err)
+	to.must(to.g.Install(index, term))
+	check(to, "after a snapshot", entry.Level)
+	to.must(to.g.Vacate(index+1, term))
+	check(to, "without a replica", first)
+}
+
 // The row of a queue's first chunk still lists consumed messages, whose evacuated content may have
 // been deleted.
 func TestASnapshotOfAHalfConsumedBacklogNeedsNothingThatIsGone(t *testing.T) {

@@ -147,7 +147,7 @@ func (g *Group) Vacate(index, term uint64) error {
 	}
 	g.handOver()
 	g.machineMu.Lock()
-	g.m = m
+	g.setMachine(m)
 	g.machineMu.Unlock()
 	return g.become(state)
 }

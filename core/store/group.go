@@ -74,6 +74,7 @@ type Group struct {
 	m         machine
 	applying  atomic.Uint64 // the entry for which machineMu is held, 0 for none
 	stuckAt   atomic.Uint64 // the last entry that TryView gave up on
+	level     atomic.Uint64 // the feature level of m; written with machineMu held
 
 	verified streamsVerified
 
@@ -128,9 +129,11 @@ func (g *Group) boot() error {
 	if err != nil {
 		return err
 	}
-	if g.m, err = g.load(state.generation); err != nil {
+	m, err := g.load(state.generation)
+	if err != nil {
 		return err
 	}
+	g.setMachine(m)
 	g.applied = state.mark()
 	g.durable = state.mark()
 	g.conf = state.conf
@@ -325,6 +328,18 @@ func (g *Group) View(f func(*core.Machine)) {
 	defer g.machineMu.Unlock()
 	if m, ok := g.m.(*core.Machine); ok {
 		f(m)
+	}
+}
+
+// Level returns the state machine's feature level. It takes no lock, because every connection asks for
+// it, and the apply goroutine would wait behind thousands of them. Safe from any goroutine.
+func (g *Group) Level() uint64 { return g.level.Load() }
+
+// setMachine replaces the state machine by a loaded one. machineMu is held, unless the group is starting.
+func (g *Group) setMachine(m machine) {
+	g.m = m
+	if m, ok := m.(*core.Machine); ok {
+		g.level.Store(m.Level())
 	}
 }
 

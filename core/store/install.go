@@ -341,7 +341,7 @@ func (g *Group) replaceSmall(state stateMeta) error {
 	}
 	g.machineMu.Lock()
 	defer g.machineMu.Unlock()
-	g.m = m
+	g.setMachine(m)
 	return nil
 }
 
@@ -375,7 +375,7 @@ func (g *Group) reload(generation uint64) error {
 	runtime.GC()
 	m, err := g.load(generation)
 	if err == nil {
-		g.m = m
+		g.setMachine(m)
 	}
 	return err
 }

@@ -119,8 +119,13 @@ func (s *Set) Link(id uint64) core.Link {
 // It is 0 if this node has no replica and has heard from no leader.
 func (s *Set) Level(id uint64) (level uint64) {
 	r := s.Replica(id)
-	if r == nil || (r.pastBulletins() && r.view(true, func(m *core.Machine) { level = m.Level() }) == nil) {
-		return level
+	if r == nil {
+		return 0
+	}
+	if r.pastBulletins() {
+		if level = r.State.Level(); r.Local() { // checked afterwards, or the level could be that of a discarded replica
+			return level
+		}
 	}
 	x, _ := r.reported()
 	return x.Level
