@@ -34,6 +34,8 @@ type group struct {
 
 	touched []*Session // sessions with pending events in the current Dispatch
 	spare   [][]Event  // slices for the sessions of the next round; an idle session keeps none
+
+	paused []*Session // sessions that were paused at or after the last call of checkPaused
 }
 
 func (b *Broker) newGroup(id uint64, s Submitter, c Contents) *group {

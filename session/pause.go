@@ -8,9 +8,10 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// endingEvery is how often a paused session checks whether its client has gone.
+// endingEvery is how often a wait checks whether its client has gone.
 const endingEvery = 50 * time.Millisecond
 
 // slowDownFor is how long a request of the state machine slows a publisher down.
@@ -22,6 +23,7 @@ const slowDownFor = time.Second
 type pause struct {
 	over   atomic.Pointer[chan struct{}] // closed when the pause ends; nil if there is none
 	slowed atomic.Pointer[slowDown]      // nil at full speed
+	listed bool                          // the session is in group.paused; guarded by group.mu
 }
 
 // slowDown delays each submit of a session for some time.
@@ -59,10 +61,37 @@ func (p *pause) await(e Endpoint) {
 		p.slowed.CompareAndSwap(slowed, nil)
 	}
 	for over := p.over.Load(); over != nil && !e.Ending(); over = p.over.Load() {
-		select {
-		case <-*over:
-		case <-time.After(endingEvery):
+		<-*over
+	}
+}
+
+// watchPaused makes sure that a session's pause ends if its client goes. One timer serves the whole group,
+// because thousands of sessions with a timer each would keep all processors busy. g.mu is held.
+func (g *group) watchPaused(s *Session) {
+	if s.pause.listed || s.pause.over.Load() == nil {
+		return
+	}
+	s.pause.listed = true
+	g.paused = append(g.paused, s)
+	if len(g.paused) == 1 {
+		time.AfterFunc(endingEvery, g.checkPaused)
+	}
+}
+
+// checkPaused ends the pauses of the sessions whose connections are closing.
+func (g *group) checkPaused() {
+	defer panics.Recover(g.o.Logger, panics.Task, nil)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.paused = slices.DeleteFunc(g.paused, func(s *Session) bool {
+		if s.endpoint.Ending() {
+			s.pause.set(false)
 		}
+		s.pause.listed = s.pause.over.Load() != nil
+		return !s.pause.listed
+	})
+	if len(g.paused) > 0 {
+		time.AfterFunc(endingEvery, g.checkPaused)
 	}
 }
 
@@ -82,6 +111,7 @@ func (b *Broker) Pause(id uint64, fx *core.Effects) {
 	rest := slices.DeleteFunc(fx.List[first:], func(e core.Effect) bool {
 		if s := g.sessions[e.Session]; s != nil && e.Kind == core.EffectBacklog {
 			s.pause.apply(&e)
+			g.watchPaused(s)
 		}
 		return e.Kind == core.EffectBacklog
 	})

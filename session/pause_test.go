@@ -1,6 +1,7 @@
 package session
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -66,4 +67,40 @@ func TestASlowClientIsReportedOnlyFromItsFeatureLevelOn(t *testing.T) {
 			t.Errorf("level %d: submitted %v, and returned %v", level, f.commands, reported)
 		}
 	}
+}
+
+// closingEndpoint can be closed from any goroutine.
+type closingEndpoint struct {
+	fakeEndpoint
+	closing atomic.Bool
+}
+
+func (e *closingEndpoint) Ending() bool { return e.closing.Load() }
+
+// A goroutine that wakes to check its connection allocates a timer for its next wait.
+func TestPausedSessionsSleepUntilTheirClientsGo(t *testing.T) {
+	const sessions = 1000
+	replay.Test(t, func(t *testing.T) {
+		b, e := newBroker(&fakeGroup{}), &closingEndpoint{}
+		var resumed atomic.Int32
+		for id := uint64(1); id <= sessions; id++ {
+			s := &Session{id: id, group: b.group(1), endpoint: e}
+			s.group.sessions[id] = s
+			b.Pause(1, &core.Effects{List: []core.Effect{{Kind: core.EffectBacklog, Session: id, Active: true}}})
+			go func() {
+				s.pause.await(e)
+				resumed.Add(1)
+			}()
+		}
+		allocations := testing.AllocsPerRun(20, func() { time.Sleep(endingEvery) })
+		if allocations > sessions/10 || resumed.Load() != 0 {
+			t.Errorf("each check takes %v allocations, and %d sessions have resumed", allocations, resumed.Load())
+		}
+		e.closing.Store(true)
+		time.Sleep(endingEvery)
+		synctest.Wait()
+		if resumed.Load() != sessions {
+			t.Errorf("%d sessions have noticed that their connections are closing", resumed.Load())
+		}
+	})
 }
