@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/understudy-mq/understudy/internal/crowd"
 	"github.com/understudy-mq/understudy/internal/fair"
 	"github.com/understudy-mq/understudy/internal/limits"
 )
@@ -30,6 +31,18 @@ func (a *arrival) end() {
 		*a = arrival{}
 	}
 }
+
+// accepted is a connection that has no goroutine yet.
+type accepted struct {
+	server  *Server
+	socket  net.Conn
+	port    *servedPort
+	arrival *arrival
+	waiter  crowd.Waiter
+}
+
+// Wake implements crowd.Waker.
+func (x *accepted) Wake() { go x.server.serve(x.socket, x.port, x.arrival) }
 
 // hasRoomFor reports whether a new connection may wait for its handshake. It may close another
 // connection for that.

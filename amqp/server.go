@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/internal/admission"
 	"github.com/understudy-mq/understudy/amqp/listener"
 	v091 "github.com/understudy-mq/understudy/amqp/v091"
+	"github.com/understudy-mq/understudy/internal/crowd"
 	"github.com/understudy-mq/understudy/internal/fair"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
@@ -54,7 +55,8 @@ type Server struct {
 	endpoint   atomic.Pointer[endpoint.Options] // for new connections; SetLimits replaces it
 	protocols  []protocol
 	newConn    connMaker
-	arrivals   fair.Room // the connections that are not open yet
+	arrivals   fair.Room                // the connections that are not open yet
+	starts     *crowd.Line[fair.Source] // starts the goroutines of new connections
 	gate       *admission.Gate
 	handshakes *fair.Turns // for those that have begun their handshake
 
@@ -76,11 +78,13 @@ func New(o Options) *Server {
 	o.Endpoint.Streams = cmp.Or(o.Endpoint.Streams, &endpoint.StreamCounts{})
 	if o.Runnable != nil {
 		o.Endpoint.Lost = admission.New(admission.LossInterval, o.Runnable).WaitAs
+		o.Endpoint.Losses = crowd.New[string](o.Runnable)
 	}
 	o.Endpoint.EnsureDefaults()
 	spoken, newConn := o.dialect()
 	s := &Server{
 		opts: o, protocols: spoken, newConn: newConn,
+		starts:     crowd.New[fair.Source](o.Runnable),
 		gate:       admission.New(admission.ArrivalInterval, o.Runnable),
 		handshakes: fair.NewTurns(o.HandshakesMax),
 		listeners:  map[net.Listener]struct{}{}, sockets: map[net.Conn]bool{}, conns: map[*endpoint.Conn]struct{}{},
@@ -141,7 +145,8 @@ func (s *Server) admit(nc net.Conn, p *servedPort) {
 		_ = nc.Close()
 		return
 	}
-	go s.serve(nc, p, &arrival{place: s.arrivals.Enter(nc)})
+	x := &accepted{server: s, socket: nc, port: p, arrival: &arrival{place: s.arrivals.Enter(nc)}}
+	s.starts.Add(fair.SourceOf(nc.RemoteAddr()), &x.waiter, x)
 }
 
 // serve handles one connection until it ends.

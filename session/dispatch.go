@@ -16,6 +16,9 @@ func (b *Broker) Dispatch(id uint64, fx *core.Effects) {
 	defer g.mu.Unlock()
 	g.dispatch(fx.List)
 	g.requestSync()
+	if len(g.touched) >= crowdMin && g.writers != nil {
+		g.deliverToCrowd()
+	}
 	for i, s := range g.touched {
 		g.deliver(s)
 		g.touched[i] = nil
@@ -127,6 +130,11 @@ func (g *group) deliver(s *Session) {
 		return
 	}
 	s.endpoint.Events(s.pending)
+	g.recyclePending(s)
+}
+
+// recyclePending empties a session's pending events, which its endpoint has copied.
+func (g *group) recyclePending(s *Session) {
 	clear(s.pending) // releases the records
 	if len(g.spare) < spareMax && cap(s.pending) <= spareEventsMax {
 		g.spare = append(g.spare, s.pending[:0])

@@ -138,6 +138,9 @@ type Options struct {
 	// Reports connects sessions to the node's event exchange, log exchange and firehose. It may be
 	// nil.
 	Reports Reports
+	// Runnable returns the number of goroutines that wait for a processor, and of the processors. It paces
+	// the writers of a broadcast; nil wakes them all at once. Safe from any goroutine.
+	Runnable func() (goroutines, processors int)
 	// Logger receives reports of limits that refuse no client; may be nil.
 	Logger *slog.Logger
 }

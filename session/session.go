@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/crowd"
 	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -115,6 +116,8 @@ type Session struct {
 
 	pending  []Event // events gathered by the current Dispatch
 	unsynced []Event // events that wait for a sync point
+
+	writer crowd.Waiter // in group.writers
 
 	written struct { // buffer of Written, which the writing goroutine calls
 		sync.Mutex

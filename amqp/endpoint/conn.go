@@ -13,6 +13,7 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/internal/pacing"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/crowd"
 	"github.com/understudy-mq/understudy/session"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -139,6 +140,8 @@ type Conn struct {
 	releaseSecret func()      // set while a large token is read; belongs to the reading goroutine
 	subscriber    *subscriber // nil without a subscriber session; belongs to the reading goroutine
 
+	leaving crowd.Waiter // in Options.Losses
+
 	opened   func()
 	expiring sync.Once
 	over     chan struct{} // closed to end the connection immediately
@@ -172,7 +175,10 @@ type Conn struct {
 	cancelAttach context.CancelFunc // set while Attach waits for the session
 }
 
-var _ session.Endpoint = (*Conn)(nil)
+var (
+	_ session.Endpoint = (*Conn)(nil)
+	_ session.Waker    = (*Conn)(nil)
+)
 
 // NewConn returns the endpoint of a connection that was accepted at since and whose protocol header
 // has been read. speak creates its Protocol. opts must have its defaults.
@@ -211,11 +217,14 @@ func (c *Conn) Serve(opened func()) {
 func (c *Conn) leave(err error) {
 	in := c.protocol.Receiver
 	lost, broken := c.loss()
+	c.contained(c.reportStall)
+	if lost {
+		c.awaitTurnToLeave()
+	}
 	c.mu.Lock()
 	c.left = true
 	c.mu.Unlock()
 	c.unwatch()
-	c.contained(c.reportStall)
 	c.contained(in.Leave)
 	c.opts.subscribers.remove(c.subscriber)
 	if in.Finished() {
@@ -302,6 +311,17 @@ func (c *Conn) Events(events []session.Event) {
 	c.noteAnswers(events)
 	c.out.Push(events)
 }
+
+// Queue implements session.Waker.
+func (c *Conn) Queue(events []session.Event) {
+	defer c.contain()
+	c.status.pacer.Observe(events)
+	c.noteAnswers(events)
+	c.out.add(events)
+}
+
+// Wake implements session.Waker.
+func (c *Conn) Wake() { c.out.signal() }
 
 // Closed sends the client a close frame with the broker's error. It never blocks.
 func (c *Conn) Closed(e *session.Error) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/sasl"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/crowd"
 	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/session"
 )
@@ -512,5 +513,62 @@ func TestAnIdleConnectionHasNoWriterAndIsServedAllTheSame(t *testing.T) {
 			t.Errorf("it was sent %q", got)
 		}
 		x.finish()
+	})
+}
+
+func TestQueuedEventsAreWrittenOnlyAfterAWakeUp(t *testing.T) {
+	for _, idle := range []time.Duration{0, 2 * restAfter} {
+		replay.Test(t, func(t *testing.T) {
+			x := connect(t, nil)
+			defer x.finish()
+			x.send("a")
+			time.Sleep(idle)
+			x.taken()
+			x.conn.Queue([]session.Event{{Kind: core.EffectDelivered}})
+			early := x.taken()
+			x.conn.Wake()
+			if late := x.taken(); early != "" || late == "" {
+				t.Errorf("idle for %v: %q was written before the wake-up, and %q after it", idle, early, late)
+			}
+		})
+	}
+}
+
+func TestLostSubscribersLeaveInPortionsUnlessTheirClientsReturn(t *testing.T) {
+	const conns = 3 * crowd.Portion
+	replay.Test(t, func(t *testing.T) {
+		losses := crowd.New[string](func() (runnable, processors int) { return 1000, 1 })
+		var all []*toy
+		for range conns {
+			x := connect(t, func(x *toy) { x.opts.Losses = losses })
+			x.send("a")
+			x.conn.Call(func() { x.conn.subscriber = x.opts.subscribers.add(clientKey{vhost: "/"}, x.conn) })
+			x.taken()
+			all = append(all, x)
+		}
+		left := func() (n int) {
+			synctest.Wait()
+			for _, x := range all {
+				if x.recv.left {
+					n++
+				}
+			}
+			return n
+		}
+		for _, x := range all {
+			_ = x.nc.Close()
+			synctest.Wait()
+		}
+		if n := left(); n != crowd.Portion {
+			t.Errorf("%d connections have left at once", n)
+		}
+		all[conns-1].conn.Call(func() {})
+		if n := left(); n != crowd.Portion+1 {
+			t.Errorf("%d connections have left, want one more for the client that has returned", n)
+		}
+		for _, x := range all {
+			x.finish()
+		}
+		time.Sleep(time.Second)
 	})
 }

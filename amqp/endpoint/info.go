@@ -116,7 +116,7 @@ func (c *Conn) loss() (lost bool, broken error) {
 }
 
 // noteLoss logs a lost connection, whose reading err has ended. An MQTT connection first waits for
-// its turn, because its client can take the session over meanwhile. Other clients would find their
+// its turn, which delays no client, because its session is already detached. Other clients would find their
 // exclusive queues and consumers still in use.
 func (c *Conn) noteLoss(err, broken error) {
 	if c.opts.Lost != nil && c.subscriber != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/crowd"
 	"github.com/understudy-mq/understudy/internal/fair"
 	"github.com/understudy-mq/understudy/session"
 	"github.com/understudy-mq/understudy/session/auth"
@@ -146,9 +147,11 @@ type Options struct {
 	// Announce asynchronously publishes a message from the broker to a queue. It must not block, and
 	// may be nil.
 	Announce func(vhost, queue string, properties, body []byte)
-	// Lost is called before the session of a lost MQTT connection is detached, and may delay that. It
-	// may be nil.
+	// Lost is called before a lost MQTT connection is logged and removed, and may delay that. It may be
+	// nil.
 	Lost func(vhost string)
+	// Losses paces the ends of lost MQTT connections, by vhost. It may be nil.
+	Losses *crowd.Line[string]
 	// Watcher is notified of logins, and of opened and closed connections. It may be nil.
 	Watcher Watcher
 	// Delivered is called for each traced message after it is written, and must not block. It is nil

@@ -88,7 +88,7 @@ type Options struct {
 	// Replaying is called before and during each replay for a search of the message history. May be
 	// nil.
 	Replaying func()
-	// Runnable sets the pace of new connections: see amqp.Options.Runnable. May be nil.
+	// Runnable sets the pace of new connections and of broadcasts: see amqp.Options.Runnable. May be nil.
 	Runnable func() (goroutines, processors int)
 	// Fatal ends the process, for example after a failed fsync.
 	Fatal func(error)

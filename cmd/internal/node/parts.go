@@ -143,6 +143,7 @@ func (n *Node) newBroker() *session.Broker {
 		Trace:          trace,
 		Published:      published,
 		Level:          n.levels.Of,
+		Runnable:       n.o.Runnable,
 		Read: func(group, stream, offset uint64, since int64) session.Reader {
 			return n.readers.Read(group, stream, offset, since) // openSite creates the readers
 		},
