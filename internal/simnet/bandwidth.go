@@ -30,11 +30,12 @@ func (n *Network) LimitBandwidth(from, to string, bytesPerSecond int) (lift func
 	})
 }
 
-// Limited reports whether the bandwidth from one machine to another is limited.
+// Limited reports whether the bandwidth from one machine to another is limited, or packets are lost at random.
 func (n *Network) Limited(from, to string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.path(n.machine(from), n.machine(to)).limited()
+	p := n.path(n.machine(from), n.machine(to))
+	return p.limited() || len(p.losses) > 0
 }
 
 func (p *path) limited() bool { return len(p.limits) > 0 }
@@ -51,7 +52,7 @@ func (p *path) enqueue(x *segment, now time.Time) {
 		p.busyUntil = p.busyUntil.Add(time.Duration(len(x.data)) * time.Second / time.Duration(slices.Min(p.limits)))
 		x.leaves = p.busyUntil
 	}
-	x.due = x.leaves.Add(p.delay)
+	x.due = x.leaves.Add(p.delay + x.resent)
 }
 
 // requeue computes new times for the segments that have not left a path's queue. It is needed when

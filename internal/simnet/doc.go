@@ -8,8 +8,8 @@
 // simulated time advances. The package starts no goroutine.
 //
 // Not guaranteed: fair shares of a limited bandwidth, the back-off of retransmissions after a cut
-// has healed, or TCP keep-alive. Handshakes and acknowledgements need no bandwidth. An established
-// connection outlasts a cut of any length.
+// has healed, or TCP keep-alive. Handshakes and acknowledgements need no bandwidth, and are not lost
+// at random. Lost packets shrink no window. An established connection outlasts a cut of any length.
 //
 // Concurrency: everything may be called from any goroutine.
 package simnet

@@ -35,6 +35,7 @@ type path struct {
 	delay    time.Duration
 
 	packetLimits []int // the sizes above which a write does not arrive
+	losses       []*loss
 
 	limits    []int     // of the bandwidth, in bytes per second
 	busyUntil time.Time // when the last queued segment leaves

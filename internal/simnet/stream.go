@@ -35,9 +35,10 @@ type stream struct {
 
 // segment is a chunk of data in transit on a connection, or the marker of the stream's end.
 type segment struct {
-	number uint64    // the position in the path's queue
-	leaves time.Time // when the last byte leaves that queue
-	due    time.Time // when the last byte arrives
+	number uint64        // the position in the path's queue
+	leaves time.Time     // when the last byte leaves that queue
+	due    time.Time     // when the last byte arrives
+	resent time.Duration // the time that retransmissions add
 
 	data []byte
 	end  error
@@ -64,6 +65,7 @@ func (s *stream) send(x segment) {
 		s.send(segment{data: x.data[:packetBytes]})
 		x.data = x.data[packetBytes:]
 	}
+	x.resent = s.path.retransmissionTime(len(x.data))
 	s.path.enqueue(&x, replay.TrueNow())
 	s.underWay = append(s.underWay, x)
 	if len(s.underWay) == 1 && s.readers > 0 { // otherwise a reader waits for an earlier segment
