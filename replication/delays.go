@@ -9,6 +9,8 @@ type Delays struct {
 	// Network is the wait on the best path to a peer, beyond its distance. It is valid only if HasNetwork is set.
 	Network    time.Duration
 	HasNetwork bool
+	// Lossy is set while even small packets are often late on all paths to the peers.
+	Lossy bool
 	// Traffic is the total of the bytes that the node has exchanged with its peers.
 	Traffic uint64
 }
@@ -27,6 +29,7 @@ func (n *Node) TakeDelays() Delays {
 	d := Delays{Scheduling: time.Duration(n.lateness.Swap(0))}
 	if n.wires != nil {
 		d.Network, d.HasNetwork = n.wires.Delay()
+		d.Lossy = n.wires.Lossy()
 		d.Traffic = n.wires.Traffic()
 	}
 	return d

@@ -9,7 +9,8 @@
 // that the caller can resend what the old one lost. Memory per peer is bounded, and an announced
 // length allocates nothing before its bytes arrive. With TLS or a Guard that requires its secret,
 // nothing from a stranger is passed on, and nothing is sent to one. If data makes no progress to a peer that
-// answers pings, no frame passes either way until a direct connection or a detour carries data again.
+// answers pings, no frame passes either way until a direct connection or a detour carries data again. That takes
+// longer while the pings are late too, so that random loss cuts nobody off.
 //
 // Not guaranteed: delivery, or order between bulk and urgent frames. Send drops a frame, and
 // reports that, when the peer is disconnected or its queue is full. Queued frames are lost with

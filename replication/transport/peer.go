@@ -216,7 +216,7 @@ func (p *pipe) serve(ctx context.Context, conn net.Conn, fr *frameReader, via ui
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	p.set(conn, via)
 	if p.role == roleBulk {
-		p.peer.cutFrom.Store(nil)
+		p.peer.noteConnected()
 	}
 	switch {
 	case via != 0 && p.role == roleBulk:
@@ -256,7 +256,7 @@ func (p *pipe) send(conn net.Conn, failed chan error) error {
 			failed <- err
 			return nil
 		case <-ping.C:
-			ping.Reset(task.UntilTick(p.t.ctx, pingEvery))
+			ping.Reset(task.UntilTick(p.t.ctx, p.pingInterval()))
 			pings++
 			pinged = time.Now()
 			frames = append(p.take(frames), p.ping(pings))

@@ -24,6 +24,10 @@ const (
 	stuckAfter = pingEvery + 1500*time.Millisecond
 	// cutAfter is the time in which a new connection or a detour can replace a stuck one unnoticed.
 	cutAfter = time.Second
+	// lossyCutAfter replaces cutAfter while small packets are late too. Several new connections are tried in that time.
+	lossyCutAfter = 15 * time.Second
+	// probeEvery is the interval of the small pings that tell a wrong MTU from random loss.
+	probeEvery = 250 * time.Millisecond
 	// largePingBytes fills at least one packet, even a jumbo frame.
 	largePingBytes = 9 << 10
 	// Of this many pings, one is large. Otherwise an idle path would count as sound until a node's loss needs it.
@@ -52,24 +56,48 @@ func (p *pipe) ping(number int) Frame {
 	return Frame{Kind: kindPing, Group: p.t.stamp()}
 }
 
+// stall is the time from a stuck bulk connection until a large ping has passed on a direct one.
+type stall struct {
+	proven   atomic.Bool // random loss does not explain it
+	replaced atomic.Bool // another connection carries the data, perhaps a detour
+	ended    atomic.Bool
+}
+
+func (s *stall) lasts() bool { return s != nil && !s.ended.Load() }
+
 // stuckness is what a node knows about the passage of data to a peer.
 type stuckness struct {
-	// stuck is set from a stuck connection until a large ping has passed on a direct one.
-	stuck atomic.Bool
-	// cutFrom is nil unless a stuck connection has not been replaced. From that time on, no frame passes either way.
-	cutFrom    atomic.Pointer[time.Time]
+	stall      atomic.Pointer[stall] // the latest, if any
 	urgentPong atomic.Pointer[time.Time]
 }
 
+// cut reports whether no frame may pass either way.
 func (s *stuckness) cut() bool {
-	from := s.cutFrom.Load()
-	return from != nil && !time.Now().Before(*from)
+	stall := s.stall.Load()
+	return stall != nil && stall.proven.Load() && !stall.replaced.Load()
+}
+
+// noteConnected follows each new bulk connection.
+func (s *stuckness) noteConnected() {
+	if stall := s.stall.Load(); stall != nil {
+		stall.replaced.Store(true)
+	}
+}
+
+// CutOff reports whether no frame passes to or from a peer, because it is Stuck and no detour carries its data.
+func (t *Transport) CutOff(id uint64) bool {
+	p := t.peer(id)
+	return p != nil && p.cut()
 }
 
 // Stuck reports whether small packets have reached a peer directly, while its data has not.
 func (t *Transport) Stuck(id uint64) bool {
 	p := t.peer(id)
-	return p != nil && p.stuck.Load()
+	if p == nil {
+		return false
+	}
+	s := p.stall.Load()
+	return s.lasts() && s.proven.Load()
 }
 
 // readPongs returns when the connection fails, or its pongs stop.
@@ -82,6 +110,7 @@ func (p *pipe) readPongs(conn net.Conn, fr *frameReader) error {
 		switch {
 		case err == nil && p.role == roleUrgent:
 			last = time.Now()
+			p.notePong(flags)
 			p.peer.urgentPong.Store(new(last))
 		case err == nil:
 			last = time.Now()
@@ -91,6 +120,8 @@ func (p *pipe) readPongs(conn net.Conn, fr *frameReader) error {
 			}
 		case !errors.Is(err, os.ErrDeadlineExceeded):
 			return err
+		case wait < silenceMax && p.peer.urgent.trips.lossy(): // TCP's next attempt is likelier to pass than a handshake
+			wait = silenceMax
 		case watched && p.role == roleBulk && p.peer.answeredSince(last.Add(stuckAfter-pingEvery)):
 			return errStuck
 		case wait < silenceMax: // the whole peer is silent, for example because its process is paused
@@ -117,16 +148,19 @@ func (s *stuckness) answeredSince(at time.Time) bool {
 	return last != nil && last.After(at)
 }
 
-// noteStuck schedules the cut. It also has all nodes check their own paths, because an idle follower would not
+// noteStuck begins a stall. It also has all nodes check their own paths, because an idle follower would not
 // notice the fault, and would refuse its vote.
 func (p *pipe) noteStuck() {
-	from := new(time.Now().Add(cutAfter))
-	p.peer.stuck.Store(true)
-	p.peer.cutFrom.Store(from)
+	s := new(stall)
+	p.peer.stall.Store(s)
 	p.t.toEachPeer(Frame{Kind: kindPing, Group: pingAsksCheck, Urgent: true})
 	p.t.wait.Go(func() {
 		defer panics.Recover(p.t.opts.Logger, panics.Peer, nil)
-		if !task.Sleep(p.peer.ctx, cutAfter) || p.peer.cutFrom.Load() != from {
+		if !p.prove(s) {
+			return
+		}
+		s.proven.Store(true)
+		if s.replaced.Load() {
 			return
 		}
 		p.t.opts.Logger.Warn("a peer counts as unreachable", "peer", p.to, "error", errStuck)
@@ -135,6 +169,23 @@ func (p *pipe) noteStuck() {
 			p.t.opts.HungUp(p.to)
 		}
 	})
+}
+
+// prove sends small pings during a stall, and reports whether the stall outlasts what random loss explains. Loss also
+// stalls a connection for seconds, and a cut for that would depose one leader after the other on a lossy network.
+func (p *pipe) prove(s *stall) bool {
+	small := &p.peer.urgent.trips
+	for began := time.Now(); ; {
+		sent := time.Now()
+		p.t.Send(p.to, Frame{Kind: kindPing, Group: p.t.stamp(), Urgent: true})
+		if !task.Sleep(p.peer.ctx, probeEvery) || p.peer.stall.Load() != s || !s.lasts() {
+			return false
+		}
+		punctual := p.peer.answeredSince(sent) && !small.lateWithin(stuckAfter+cutAfter) && !small.lossy()
+		if waited := time.Since(began); waited >= lossyCutAfter || (punctual && waited >= cutAfter) {
+			return true
+		}
+	}
 }
 
 func (t *Transport) toEachPeer(f Frame) {
@@ -147,12 +198,13 @@ func (t *Transport) toEachPeer(f Frame) {
 // carry a large ping. Otherwise each small handshake would end the cut.
 func (p *pipe) dial(ctx context.Context, via uint64) (net.Conn, *frameReader, error) {
 	conn, fr, err := p.t.dial(ctx, p.to, via, p.role)
-	if p.role != roleBulk || !p.peer.stuck.Load() {
+	s := p.peer.stall.Load()
+	if p.role != roleBulk || !s.lasts() {
 		return conn, fr, err
 	}
 	if err != nil {
 		if via == 0 && !p.peer.answeredSince(time.Now().Add(-silenceMax)) { // the peer is simply down
-			p.peer.stuck.Store(false)
+			s.ended.Store(true)
 		}
 		return nil, nil, err
 	}
@@ -163,7 +215,7 @@ func (p *pipe) dial(ctx context.Context, via uint64) (net.Conn, *frameReader, er
 		return nil, nil, fmt.Errorf("%w (%w)", errStuck, err)
 	}
 	if via == 0 {
-		p.peer.stuck.Store(false)
+		s.ended.Store(true)
 	}
 	return conn, fr, nil
 }

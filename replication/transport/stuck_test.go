@@ -98,3 +98,48 @@ func TestAFrameThatNeedsLongOnANarrowPathIsNotStuck(t *testing.T) {
 		}
 	})
 }
+
+func loseOnAllPaths(network *simnet.Network, share float64) {
+	for i, path := range [][2]string{{"n1", "n2"}, {"n1", "n3"}, {"n2", "n3"}} {
+		network.LosePackets(path[0], path[1], share, uint64(2*i))
+		network.LosePackets(path[1], path[0], share, uint64(2*i+1))
+	}
+}
+
+func TestRandomLossIsNotTakenForAWrongMTU(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
+		network := simnet.New(time.Millisecond)
+		ends := connectThree(t, network, true)
+		loseOnAllPaths(network, 0.2)
+		for range 3000 {
+			for _, to := range []uint64{2, 3} {
+				ends[0].Send(to, largeBatch)
+				if ends[0].Stuck(to) {
+					t.Fatalf("node %d counts as stuck: %s", to, ends[0].logged())
+				}
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		if !ends[2].Lossy() {
+			t.Error("an idle node has not noticed the loss")
+		}
+	})
+}
+
+func TestAWrongMTUIsFoundInSpiteOfRandomLoss(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
+		network := simnet.New(time.Millisecond)
+		ends := connectThree(t, network, false)
+		network.LosePackets("n1", "n2", 0.2, 1)
+		time.Sleep(lossyFor)
+		network.LimitPackets("n1", "n2", 1400)
+		ends[0].Send(2, largeBatch)
+		time.Sleep(silenceMax + lossyCutAfter + 2*time.Second)
+		if !ends[0].Stuck(2) || passes(ends[0], ends[1], heartbeat) {
+			t.Errorf("node 2 is not cut off: %s", ends[0].logged())
+		}
+		if ends[0].Lossy() {
+			t.Error("one lossy path counts against a node that has a sound one")
+		}
+	})
+}

@@ -94,7 +94,8 @@ type Transport struct {
 	callers   callers
 	began     time.Time
 	traffic   atomic.Uint64
-	transfers sync.Map // the *chunkReader of each incoming snapshot, by transferID
+	lastLate  atomic.Pointer[time.Time] // when a ping to any peer was last late
+	transfers sync.Map                  // the *chunkReader of each incoming snapshot, by transferID
 
 	mu        sync.Mutex
 	peers     map[uint64]*peer
