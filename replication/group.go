@@ -312,6 +312,7 @@ func (g *Group) handle(e *event) {
 		g.peerUp(e.from)
 	case eventGone:
 		g.peerGone(e.from)
+		g.unregisterIfCutOff(e.from)
 	case eventCall:
 		e.call(g)
 	}

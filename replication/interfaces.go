@@ -55,6 +55,7 @@ type env struct {
 	fatal    func(error)
 	peers    func(group uint64, m membership) // called when a group's membership has changed
 	heard    func(peer uint64) time.Duration  // returns the monotonic time of a peer's last frame
+	cutOff   func(peer uint64) bool           // reports whether no frame passes to a peer, because only small packets would
 	pin      func(group, index uint64) (release func())
 	readOnly func() error // returns an error while the log cannot be written
 	// after runs f on another goroutine when d has passed.

@@ -187,6 +187,7 @@ func (n *Node) env() *env {
 		self: n.opts.NodeID, opts: &n.opts, network: n.net, logger: n.logger,
 		mono: n.mono, fatal: n.fatal, peers: n.membersChanged, heard: n.heard, pin: n.pin,
 		readOnly:     n.readOnly,
+		cutOff:       func(peer uint64) bool { return n.wires != nil && n.wires.CutOff(peer) },
 		after:        func(d time.Duration, f func()) (stop func() bool) { return time.AfterFunc(d, f).Stop },
 		spawn:        n.spawn,
 		fetchEntry:   n.fetchEntry,

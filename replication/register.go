@@ -72,6 +72,20 @@ func (g *Group) tickRegistration() {
 	}
 }
 
+// unregisterIfCutOff gives up the registration once the transport has cut this node off from all other voters. A leader
+// would otherwise keep its clients waiting until Raft deposes it, and for two more election timeouts.
+func (g *Group) unregisterIfCutOff(gone uint64) {
+	if g.me.incarnation == 0 || !g.members.votes(gone) {
+		return
+	}
+	for _, id := range g.members.ids() {
+		if id != g.env.self && g.members.votes(id) && !g.env.cutOff(id) {
+			return
+		}
+	}
+	g.unregister(fmt.Sprintf("no data passes to the voters of group %d: this node cannot reach a quorum", g.id), ErrUnregistered)
+}
+
 // askRegistration sends NodeUp to the leader, if there is one and it is needed.
 func (g *Group) askRegistration() {
 	hasData := !g.blank && g.members.member(g.env.self)

@@ -80,6 +80,7 @@ func bare(self uint64) (*Group, *sink) {
 		logger:       slog.New(slog.DiscardHandler),
 		mono:         func() time.Duration { return 0 },
 		heard:        func(uint64) time.Duration { return 0 },
+		cutOff:       func(uint64) bool { return false },
 		peers:        func(uint64, membership) {},
 		readOnly:     func() error { return nil },
 		pressed:      func() bool { return false },
