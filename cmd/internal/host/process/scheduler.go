@@ -42,9 +42,9 @@ const (
 func FitProcessors(ctx context.Context, pausesExpected func() bool) {
 	defer runtime.SetDefaultGOMAXPROCS()
 	var l lightness
-	for at, used := time.Now(), processorTime(); task.Tick(ctx, sampleInterval); {
+	for at, used := time.Now(), ProcessorTime(); task.Tick(ctx, sampleInterval); {
 		now := time.Now()
-		total := processorTime()
+		total := ProcessorTime()
 		was := l.light()
 		l.observe(float64(total-used) / float64(now.Sub(at)))
 		if pausesExpected() || (was && runtime.GOMAXPROCS(0) > 1) { // see UseAllProcessors
@@ -103,7 +103,8 @@ func usage() (used unix.Rusage) {
 	return used
 }
 
-func processorTime() time.Duration {
+// ProcessorTime returns the processor time that the process has used.
+func ProcessorTime() time.Duration {
 	used := usage()
 	return time.Duration(used.Utime.Nano() + used.Stime.Nano())
 }

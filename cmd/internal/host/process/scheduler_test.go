@@ -72,7 +72,7 @@ func TestANodeHasOneProcessorWhileIdleAndAllUnderLoadAndAsItStops(t *testing.T) 
 		go FitProcessors(ctx, pauses.Load)
 		expect("at first", sampleInterval, all)
 		expect("idle", 10*lightSamples*sampleInterval, 1)
-		for end := processorTime() + sampleInterval; processorTime() < end; {
+		for end := ProcessorTime() + sampleInterval; ProcessorTime() < end; {
 		}
 		expect("under load", sampleInterval, all)
 		expect("idle again", 10*lightSamples*sampleInterval, 1)

@@ -36,7 +36,13 @@ func slowParts(f *Facts) (found []api.Problem) {
 			Remedy: "Check the host for CPU limits, swapping, stolen time and other busy processes.",
 		})
 	}
-	if part := f.DiskSpeed.Network; part.Slow {
+	if part := f.DiskSpeed.Network; part.Shared {
+		found = append(found, api.Problem{
+			ID: api.ProblemNetworkSlow, Severity: api.Warning, What: "Slow network between the nodes",
+			Why:    fmt.Sprintf("Data has been late for at least 15 seconds, now by %v. No node is known to be faster.", part.Wait()),
+			Remedy: "Check the network between the nodes for lost packets, bandwidth limits and other traffic.",
+		})
+	} else if part.Slow {
 		found = append(found, api.Problem{
 			ID: api.ProblemNetworkSlow, Severity: api.Warning, Node: f.name(), What: "Slow network at " + f.name(),
 			Why: fmt.Sprintf("Its data to all other nodes has been late for at least 15 seconds, now by %v. %s",

@@ -7,10 +7,12 @@
 //
 // Guarantees: a part becomes slow, or recovers, only after 15 seconds of measurements that say so.
 // A node is avoided only while it knows another node that serves clients and is not slow. So neither
-// a single node nor the nodes on one shared disk are avoided. Under heavy traffic only the disk can become slow.
+// a single node nor the nodes on one shared disk are avoided. Nor is a node whose peers lose packets too.
+// Under heavy traffic the network cannot become slow, and the processor only if the process gets little of it.
 //
 // Not guaranteed: that a slow disk is noticed while nothing is written to it. A node of a release
-// that measures nothing never counts as faster.
+// that measures nothing never counts as faster. If all links are equally narrow, the leader's counts as slow, because
+// only that one is full.
 //
 // Concurrency: a Monitor is safe for concurrent use.
 package nodespeed

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/understudy-mq/understudy/cmd/internal/host/process"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication"
@@ -36,6 +37,8 @@ type Options struct {
 	Peers func() []Peer
 	// Delays returns the node's other delays since its last call. May be nil.
 	Delays func() replication.Delays
+	// ProcessorTime returns the total that the process has used. Nil asks the operating system.
+	ProcessorTime func() time.Duration
 	// StandbyWait returns the mean wait of confirms for the standby since its last call, if any has waited. May be nil.
 	StandbyWait func() (time.Duration, bool)
 	// Measured gets each part's wait, for each second in which there was one to measure. May be nil.
@@ -48,14 +51,16 @@ type Options struct {
 type Monitor struct {
 	o Options
 
-	log, probes syncs
-	probeDue    task.Signal
-	idleSteps   int                       // the steps since the last sync or probe; used only by step
-	probeBegan  atomic.Pointer[time.Time] // nil unless a probe is running
+	log, probes  syncs
+	probeDue     task.Signal
+	idleSteps    int                       // the steps since the last sync or probe; used only by step
+	lastLateness time.Duration             // Delays.Scheduling of the previous step; used only by step
+	probeBegan   atomic.Pointer[time.Time] // nil unless a probe is running
 
 	mu      sync.Mutex
-	verdict verdict // on the disk
-	parts   parts
+	report  Report
+	disk    verdict
+	delayed delayedParts
 	standby standby
 	avoided []uint64 // the peers that are avoided
 }
@@ -78,7 +83,7 @@ func (s *syncs) add(took time.Duration) {
 func (s *syncs) take() sample {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	mean := sample{taken: s.count > 0, sync: s.total / time.Duration(max(s.count, 1))}
+	mean := sample{taken: s.count > 0, wait: s.total / time.Duration(max(s.count, 1))}
 	s.count = 0
 	s.total = 0
 	return mean
@@ -86,9 +91,12 @@ func (s *syncs) take() sample {
 
 // New returns a Monitor, which calls the functions in o only from its tasks and from Delay.
 func New(o Options) *Monitor {
-	m := &Monitor{o: o, probeDue: task.NewSignal()}
-	m.parts.scheduling.lagging.wary = true
-	m.parts.network.lagging.wary = true
+	if o.ProcessorTime == nil {
+		o.ProcessorTime = process.ProcessorTime
+	}
+	m := &Monitor{o: o, probeDue: task.NewSignal(), disk: verdict{of: Report.disk}}
+	m.delayed.scheduling = verdict{of: Report.scheduling, lagging: latch{wary: true}}
+	m.delayed.network = verdict{of: Report.network, lagging: latch{wary: true}}
 	return m
 }
 
@@ -117,7 +125,7 @@ func (m *Monitor) step() {
 	needsProof := m.idleSteps >= proofSteps && m.o.Standby != nil && m.o.Standby()
 	waited := m.waited()
 	if waited >= stepInterval {
-		s = sample{taken: true, sync: max(s.sync, waited)}
+		s = sample{taken: true, wait: max(s.wait, waited)}
 	}
 	peers := m.o.Peers()
 	var delays replication.Delays
@@ -126,22 +134,25 @@ func (m *Monitor) step() {
 	}
 	var held sample
 	if m.o.StandbyWait != nil {
-		held.sync, held.taken = m.o.StandbyWait()
+		held.wait, held.taken = m.o.StandbyWait()
 	}
 	s = s.without(delays.Scheduling)
 	held = held.without(delays.Scheduling)
+	// The network's wait spans two steps, so a pause in the previous one is part of it too.
+	delays.Network = sample{wait: delays.Network}.without(max(delays.Scheduling, m.lastLateness)).wait
+	m.lastLateness = delays.Scheduling
 	m.export(delays, s, held)
 
 	m.mu.Lock()
-	before := m.verdict.report
-	m.verdict.step(s, peersBy(peers, Report.disk))
-	m.parts.step(delays, peers)
-	m.verdict.report.Scheduling = m.parts.scheduling.report.disk()
-	m.verdict.report.Network = m.parts.network.report.disk()
-	m.verdict.report.Standby = m.standby.assess(held)
-	m.verdict.report.Stalled = waited >= stalledAfter
-	now := m.verdict.report
-	probe := idle && (needsProof || m.verdict.needsSamples(peers))
+	m.disk.step(s, peers)
+	m.delayed.step(delays, m.o.ProcessorTime(), peers)
+	disk := m.disk.part
+	before, now := m.report, Report{
+		Measured: disk.Measured, SyncMillis: disk.Millis, Slow: disk.Slow, Avoided: disk.Avoided, Stalled: waited >= stalledAfter,
+		Scheduling: m.delayed.scheduling.part, Network: m.delayed.network.part, Standby: m.standby.assess(held),
+	}
+	m.report = now
+	probe := idle && (needsProof || m.disk.needsSamples(peers))
 	m.avoided = nil
 	for _, p := range peers {
 		if p.Limps() {
@@ -162,10 +173,10 @@ func (m *Monitor) export(d replication.Delays, disk, standby sample) {
 		return
 	}
 	m.o.Measured("scheduling", d.Scheduling)
-	peers := sample{taken: d.HasNetwork, sync: d.Network}.without(d.Scheduling)
+	peers := sample{taken: d.HasNetwork, wait: d.Network}
 	for part, s := range map[string]sample{"disk": disk, "peers": peers, "standby": standby} {
 		if s.taken {
-			m.o.Measured(part, s.sync)
+			m.o.Measured(part, s.wait)
 		}
 	}
 }
@@ -240,7 +251,7 @@ func (m *Monitor) timeSync(f vfs.File) error {
 func (m *Monitor) Report() Report {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.verdict.report
+	return m.report
 }
 
 // Delay returns the longest time for which writes have waited in the last seconds. Unlike Report, it
@@ -249,7 +260,7 @@ func (m *Monitor) Delay() time.Duration {
 	waited := m.waited()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return max(waited, m.verdict.longest())
+	return max(waited, m.disk.longest())
 }
 
 // Successors returns the peers that should take over this node's leaderships. There are none unless
@@ -257,7 +268,7 @@ func (m *Monitor) Delay() time.Duration {
 func (m *Monitor) Successors() []uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return slices.Concat(m.verdict.successors, m.parts.scheduling.successors, m.parts.network.successors)
+	return slices.Concat(m.disk.successors, m.delayed.scheduling.successors, m.delayed.network.successors)
 }
 
 // PeerAvoided reports whether another node should be given no leadership.

@@ -34,6 +34,9 @@ type testNode struct {
 
 	late, network         atomic.Int64 // the time.Duration of the other delays
 	bytesPerStep, traffic atomic.Uint64
+	lossy                 atomic.Bool
+	computes              atomic.Bool // the process uses all its processors
+	used                  atomic.Int64
 }
 
 type cluster []*testNode
@@ -50,7 +53,7 @@ func withCluster(t *testing.T, size int, test func(*testing.T, cluster)) {
 				FS: errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(n.delay)), ProbePath: "probe", Logger: quiet,
 				Waited: func() time.Duration { return 0 },
 				Peers:  func() []Peer { return c.peersOf(n) },
-				Delays: n.delays,
+				Delays: n.delays, ProcessorTime: n.processorTime,
 			})
 			c[i] = n
 		}
@@ -217,11 +220,11 @@ func TestASlowNodeIsUsedAgainAtOnceWhenNoHealthyNodeIsLeft(t *testing.T) {
 }
 
 func TestAPeerThatMeasuresNothingDoesNotCountAsFaster(t *testing.T) {
-	var v verdict
+	v := verdict{of: Report.disk}
 	for range 2 * changeSteps {
-		v.step(sample{taken: true, sync: slow}, []Peer{{ID: 2, Serves: true}})
+		v.step(sample{taken: true, wait: slow}, []Peer{{ID: 2, Serves: true}})
 	}
-	if !v.report.Slow || v.report.Avoided {
-		t.Errorf("beside a node of an earlier release, the report is %+v", v.report)
+	if !v.part.Slow || v.part.Avoided {
+		t.Errorf("beside a node of an earlier release, the report is %+v", v.part)
 	}
 }

@@ -1,6 +1,7 @@
 package nodespeed
 
 import (
+	"runtime"
 	"testing"
 	"time"
 
@@ -12,7 +13,21 @@ func (n *testNode) delays() replication.Delays {
 		Scheduling: time.Duration(n.late.Load()),
 		Network:    time.Duration(n.network.Load()),
 		HasNetwork: true,
+		Lossy:      n.lossy.Load(),
 		Traffic:    n.traffic.Add(n.bytesPerStep.Load()),
+	}
+}
+
+func (n *testNode) processorTime() time.Duration {
+	if n.computes.Load() {
+		n.used.Add(int64(stepInterval) * int64(runtime.GOMAXPROCS(0)))
+	}
+	return time.Duration(n.used.Load())
+}
+
+func (c cluster) sendHeavyTraffic() {
+	for _, n := range c {
+		n.bytesPerStep.Store(2 * busyBytes)
 	}
 }
 
@@ -42,7 +57,26 @@ func TestOnlyThePartThatIsSlowIsNamed(t *testing.T) {
 		"overloaded": {func(c cluster) {
 			c[0].late.Store(2 * wait)
 			c[0].network.Store(4 * wait)
-			c[0].bytesPerStep.Store(2 * busyBytes)
+			c[0].computes.Store(true)
+			c.sendHeavyTraffic()
+		}, verdict{}},
+		"overloaded on a shared host": {func(c cluster) {
+			c[0].late.Store(wait / 2)
+			c.sendHeavyTraffic()
+		}, verdict{}},
+		"starved under heavy traffic": {func(c cluster) {
+			c[0].late.Store(wait)
+			c.sendHeavyTraffic()
+		}, verdict{processor: true, avoided: true}},
+		"loss at one node": {func(c cluster) {
+			c[0].network.Store(wait)
+			c[0].lossy.Store(true)
+		}, verdict{network: true, avoided: true}},
+		"loss on all paths, which only the leader feels": {func(c cluster) {
+			c[0].network.Store(wait)
+			for _, n := range c {
+				n.lossy.Store(true)
+			}
 		}, verdict{}},
 	} {
 		withCluster(t, 3, func(t *testing.T, c cluster) {
@@ -80,9 +114,7 @@ func TestHeavyTrafficClearsOnlyANodeThatHasRecovered(t *testing.T) {
 	withCluster(t, 3, func(t *testing.T, c cluster) {
 		c[0].late.Store(int64(450 * ms))
 		time.Sleep(noticeTime)
-		for _, n := range c {
-			n.bytesPerStep.Store(2 * busyBytes)
-		}
+		c.sendHeavyTraffic()
 		time.Sleep(4 * noticeTime)
 		if r := c[0].Report(); !r.Limps() {
 			t.Errorf("a node that is still starved reports %+v", r)
@@ -93,4 +125,15 @@ func TestHeavyTrafficClearsOnlyANodeThatHasRecovered(t *testing.T) {
 			t.Errorf("a node that has recovered reports %+v", r)
 		}
 	})
+}
+
+func TestAStandbyThatStallsInEveryOtherSecondIsSlow(t *testing.T) {
+	var v standby
+	var part Part
+	for step := range 25 {
+		part = v.assess(sample{taken: true, wait: fast + time.Duration(step%2)*60*ms})
+	}
+	if !part.Slow {
+		t.Errorf("the standby's state is %+v", part)
+	}
 }

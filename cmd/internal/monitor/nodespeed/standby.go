@@ -5,7 +5,7 @@ import "time"
 const (
 	// The standby is slow if confirms wait for farWait, or for addedWait longer than they used to.
 	farWait   = 250 * time.Millisecond
-	addedWait = 80 * time.Millisecond
+	addedWait = 50 * time.Millisecond
 	// With each sample, the usual wait may grow by this much, so that a standby at a new distance stops counting as slow.
 	usualGrowth = 100 * time.Microsecond
 )
@@ -14,19 +14,22 @@ const (
 // replication mode would be faster.
 type standby struct {
 	verdict
-	usual sample // the shortest wait
+	usual    sample        // the shortest wait
+	previous time.Duration // the wait of the last step
 }
 
 func (v *standby) assess(s sample) Part {
 	if s.taken {
-		usual := s.sync
+		usual := s.wait
 		if v.usual.taken {
-			usual = min(usual, v.usual.sync+usualGrowth)
+			usual = min(usual, v.usual.wait+usualGrowth)
 		}
-		v.usual = sample{taken: true, sync: usual}
+		v.usual = sample{taken: true, wait: usual}
 	}
-	v.note(s)
+	// A wait counts for two steps, because many quick confirms hide the stalls of a lossy link in a single one.
+	v.note(sample{taken: s.taken, wait: max(s.wait, v.previous)})
+	v.previous = s.wait
 	wait, measured := v.median()
-	v.severe.step(measured && (wait >= farWait || wait >= v.usual.sync+addedWait))
+	v.severe.step(measured && (wait >= farWait || wait >= v.usual.wait+addedWait))
 	return Part{Measured: measured, Millis: wait.Milliseconds(), Slow: v.severe.on}
 }

@@ -6,70 +6,33 @@ import (
 )
 
 const (
-	// A disk's speed is the median of the samples of the last windowSteps steps, if there are at least
+	// A part's wait is the median of the samples of the last windowSteps steps, if there are at least
 	// samplesMin.
 	windowSteps = 8
 	samplesMin  = 3
 	// changeSteps is the number of steps by which the evidence for a change must lead.
 	changeSteps = 15
-	// slowSync is the shortest sync that can make a disk slow.
-	slowSync = 100 * time.Millisecond
+	// slowWait is the shortest wait that can make a part slow.
+	slowWait = 100 * time.Millisecond
+	// busyWait replaces slowWait under heavy traffic. An overloaded leader is somewhat later than its followers, and
+	// its successor would be too.
+	busyWait = 300 * time.Millisecond
 )
 
-// limits say when a disk is slow.
+// limits say when a part is slow.
 type limits struct {
-	alone    time.Duration // a sync that is slow whatever the other nodes measure
-	compared time.Duration // a sync that is slow if another node is faster
+	alone    time.Duration // a wait that is slow whatever the other nodes measure
+	compared time.Duration // a wait that is slow if another node is faster
 	factor   time.Duration // how many times faster that node must be
 }
 
-// limitsFor returns the limits for a disk that is or is not slow already. The gap between them keeps
-// a disk near a limit from changing back and forth.
+// limitsFor returns the limits for a part that is or is not slow already. The gap between them keeps
+// a part near a limit from changing back and forth.
 func limitsFor(slow bool) limits {
 	if slow {
-		return limits{alone: 250 * time.Millisecond, compared: slowSync / 2, factor: 2}
+		return limits{alone: 250 * time.Millisecond, compared: slowWait / 2, factor: 2}
 	}
-	return limits{alone: 500 * time.Millisecond, compared: slowSync, factor: 4}
-}
-
-// Report is the state of a node's disk, and of its other parts. Nodes send it to each other.
-type Report struct {
-	Measured   bool  `json:"measured,omitempty"` // false if the node has lately synced too seldom
-	SyncMillis int64 `json:"sync_ms,omitempty"`  // the typical duration of a sync
-	Slow       bool  `json:"slow,omitempty"`
-	// Avoided is set if the node is slow, and another one can take its leaderships and new clients.
-	Avoided bool `json:"avoided,omitempty"`
-	// Stalled is set while a write has been waiting for several seconds.
-	Stalled bool `json:"stalled,omitempty"`
-
-	Scheduling Part `json:"scheduling,omitzero"`
-	Network    Part `json:"network,omitzero"`
-	Standby    Part `json:"standby,omitzero"` // the wait of this node's confirms
-}
-
-// Sync returns the typical duration of a sync, or 0 if that is not known.
-func (r Report) Sync() time.Duration { return time.Duration(r.SyncMillis) * time.Millisecond }
-
-// suspect reports whether the disk is slow, or may be about to count as slow.
-func (r Report) suspect() bool { return r.Slow || r.Sync() >= slowSync }
-
-// Peer is another node whose report is current.
-type Peer struct {
-	ID     uint64
-	Serves bool // it is ready, and is meant to keep replicas
-	Report
-}
-
-func (p Peer) healthy() bool { return p.Serves && !p.Slow }
-
-// faster returns the healthy peers whose disks are clearly faster than a disk with the given syncs.
-func (l limits) faster(peers []Peer, sync time.Duration) (ids []uint64) {
-	for _, p := range peers {
-		if p.healthy() && p.Measured && !p.suspect() && sync >= l.compared && sync >= l.factor*p.Sync() {
-			ids = append(ids, p.ID)
-		}
-	}
-	return ids
+	return limits{alone: 500 * time.Millisecond, compared: slowWait, factor: 4}
 }
 
 // latch is a state that changes only after lasting evidence.
@@ -110,47 +73,71 @@ func (l *latch) step(on bool) {
 	}
 }
 
-// sample is the duration of the syncs of one step.
+// sample is a part's wait in one step.
 type sample struct {
-	taken bool // false if there was no sync
-	sync  time.Duration
+	taken bool // false if there was nothing to measure
+	wait  time.Duration
+	busy  bool // heavy traffic may have added to the wait
+	lossy bool // see Part.Lossy
 }
 
-// verdict derives a node's report from its samples and its peers' reports.
-type verdict struct {
-	window  [windowSteps]sample // newest first
-	severe  latch               // the disk is slow by itself
-	lagging latch               // the disk is slow compared with a peer's
+// without takes the time for which the process did not run off a sample. A starved node would otherwise blame its disk
+// and its network too.
+func (s sample) without(starved time.Duration) sample {
+	if starved >= slowWait {
+		s.wait = max(s.wait-starved, 0)
+	}
+	return s
+}
 
-	report     Report
+// verdict derives the state of one part from its samples and the peers' reports.
+type verdict struct {
+	of func(Report) Part // selects the same part of a peer
+
+	window  [windowSteps]sample // newest first
+	severe  latch               // the part is slow by itself
+	lagging latch               // the part is slow compared with a peer's
+
+	part       Part
 	successors []uint64 // while the node is avoided, the peers that should lead in its place
 }
 
 // step takes the sample of one second.
 func (v *verdict) step(s sample, peers []Peer) {
 	v.note(s)
-	sync, measured := v.median()
-	limits := limitsFor(v.lagging.on)
-	faster := limits.faster(peers, sync)
-	if v.lagging.on && v.lagging.wary && sync >= limits.compared { // busy peers measure nothing, which is no sign of a recovery
-		for _, p := range peers {
-			if p.healthy() && !p.Measured {
-				faster = append(faster, p.ID)
-			}
-		}
-	}
-	v.severe.step(sync >= limitsFor(v.severe.on).alone)
+	wait, measured := v.median()
+	faster := v.faster(peers, wait)
+	v.severe.step(wait >= limitsFor(v.severe.on).alone)
 	v.lagging.step(len(faster) > 0)
-	v.report = Report{
-		Measured:   measured,
-		SyncMillis: sync.Milliseconds(),
-		Slow:       v.severe.on || v.lagging.on,
-		Avoided:    v.lagging.on && slices.ContainsFunc(peers, Peer.healthy),
+	v.part = Part{
+		Measured: measured,
+		Millis:   wait.Milliseconds(),
+		Slow:     v.severe.on || v.lagging.on,
+		Avoided:  v.lagging.on && slices.ContainsFunc(peers, Peer.healthy),
+		Lossy:    s.lossy,
+		Shared:   s.lossy && v.severe.on && !v.lagging.on && len(faster) == 0,
 	}
 	v.successors = nil
-	if v.report.Avoided {
+	if v.part.Avoided {
 		v.successors = faster
 	}
+}
+
+// faster returns the healthy peers at which the part is clearly faster than one with the given wait.
+func (v *verdict) faster(peers []Peer, wait time.Duration) (ids []uint64) {
+	l := limitsFor(v.lagging.on)
+	if v.window[0].busy && !v.lagging.on {
+		l.compared = busyWait
+	}
+	// Busy peers may measure nothing, which is no sign of a recovery.
+	presumed := v.lagging.on && v.lagging.wary
+	for _, p := range peers {
+		theirs := v.of(p.Report)
+		if p.healthy() && (theirs.Measured || presumed) && !theirs.suspect() && wait >= max(l.compared, l.factor*theirs.Wait()) {
+			ids = append(ids, p.ID)
+		}
+	}
+	return ids
 }
 
 func (v *verdict) note(s sample) {
@@ -160,29 +147,29 @@ func (v *verdict) note(s sample) {
 
 // median returns the typical sample of the window, or 0 and false if there are too few.
 func (v *verdict) median() (time.Duration, bool) {
-	syncs := make([]time.Duration, 0, windowSteps)
+	waits := make([]time.Duration, 0, windowSteps)
 	for _, s := range v.window {
 		if s.taken {
-			syncs = append(syncs, s.sync)
+			waits = append(waits, s.wait)
 		}
 	}
-	if len(syncs) < samplesMin {
+	if len(waits) < samplesMin {
 		return 0, false
 	}
-	slices.Sort(syncs)
-	return syncs[(len(syncs)-1)/2], true
+	slices.Sort(waits)
+	return waits[(len(waits)-1)/2], true
 }
 
 // longest returns the longest sample of the window.
-func (v *verdict) longest() (sync time.Duration) {
+func (v *verdict) longest() (wait time.Duration) {
 	for _, s := range v.window {
-		sync = max(sync, s.sync)
+		wait = max(wait, s.wait)
 	}
-	return sync
+	return wait
 }
 
-// needsSamples reports whether this node or a peer needs measurements of this disk, even if the node
+// needsSamples reports whether this node or a peer needs measurements of the part, even if the node
 // is idle.
 func (v *verdict) needsSamples(peers []Peer) bool {
-	return v.report.Slow || v.longest() >= slowSync || slices.ContainsFunc(peers, Peer.suspect)
+	return v.part.Slow || v.longest() >= slowWait || slices.ContainsFunc(peers, func(p Peer) bool { return v.of(p.Report).suspect() })
 }
