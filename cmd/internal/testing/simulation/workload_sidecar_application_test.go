@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"net"
 	"sync/atomic"
 	"time"
 
@@ -22,8 +23,15 @@ type sidecarApplication struct {
 	setup    *application
 	random   *rand.Rand // for the choices at its start
 	queues   []string   // these must be empty in the end
-	sidecars []*sidecar.Sidecar
+	sidecars []listeningSidecar
 	programs []*program // without the publisher
+}
+
+// listeningSidecar is a sidecar on a socket of the clients' host. Sidecar.Dial has no buffer, and a client library
+// that waits for it holds a mutex, which stops simulated time.
+type listeningSidecar struct {
+	*sidecar.Sidecar
+	socket string
 }
 
 // program is a client without reconnect code, timeouts or message ids. A supervisor restarts it when it ends.
@@ -58,7 +66,7 @@ func (a *sidecarApplication) addQueue(name string, arguments amqp.Table) {
 }
 
 // anySidecar returns an existing sidecar, or a new one that knows one node of either site.
-func (a *sidecarApplication) anySidecar() *sidecar.Sidecar {
+func (a *sidecarApplication) anySidecar() listeningSidecar {
 	if len(a.sidecars) > 0 && a.random.IntN(2) == 0 {
 		return Pick(a.random, a.sidecars)
 	}
@@ -72,13 +80,18 @@ func (a *sidecarApplication) anySidecar() *sidecar.Sidecar {
 		Logger:      slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
 	})
 	w.Must("start a sidecar", err)
+	socket := fmt.Sprintf("/run/%s-%d", a.name, len(a.sidecars)+1)
+	l, err := w.Clients.Listen("unix", socket)
+	w.Must("listen for applications", err)
+	w.running.Go(func() { _ = s.Serve(l) }) // it ends with the listener
 	w.Cleanup(func() {
+		_ = l.Close()
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
 		_ = s.Shutdown(ctx) // only a failed run still has connections
 	})
-	a.sidecars = append(a.sidecars, s)
-	return s
+	a.sidecars = append(a.sidecars, listeningSidecar{s, socket})
+	return a.sidecars[len(a.sidecars)-1]
 }
 
 func (a *sidecarApplication) startReceiver(name string, prefetch int, run func(*program) error) {
@@ -118,10 +131,13 @@ func (a *sidecarApplication) start(p *program) {
 }
 
 // runOnce runs the program on one connection.
-func (p *program) runOnce(s *sidecar.Sidecar) (c connectionEnd) {
+func (p *program) runOnce(s listeningSidecar) (c connectionEnd) {
+	dial := func(_, _ string) (net.Conn, error) {
+		return p.ledger.world.Clients.DialContext(context.Background(), "unix", s.socket)
+	}
 	c = connectionEnd{program: p, dialed: time.Now()}
 	conn, err := amqp.DialConfig("amqp://sidecar/"+p.ledger.name, amqp.Config{
-		Dial: s.Dial, FrameSize: smallFrameBytes, SASL: []amqp.Authentication{&amqp.PlainAuth{Username: user, Password: password}},
+		Dial: dial, FrameSize: smallFrameBytes, SASL: []amqp.Authentication{&amqp.PlainAuth{Username: user, Password: password}},
 	})
 	if err != nil {
 		c.err = err
