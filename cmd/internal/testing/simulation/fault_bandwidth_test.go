@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 )
@@ -19,20 +20,10 @@ func ThrottleSites(w *World, random *rand.Rand) (end func()) {
 // lowest limits are below the workloads' traffic, and the highest delay only bursts.
 func throttle(w *World, random *rand.Rand, side, other []string) (end func()) {
 	bytesPerSecond := 2 << 10 << random.IntN(6)
-	out, back := [2][]string{side, other}, [2][]string{other, side}
-	var lifts []func()
-	for _, direction := range Pick(random, [][][2][]string{{out}, {back}, {out, back}}) {
-		w.Eventf("each path from %v to %v carries %d bytes per second", direction[0], direction[1], bytesPerSecond)
-		for _, from := range direction[0] {
-			for _, to := range direction[1] {
-				lifts = append(lifts, w.Network.LimitBandwidth(from, to, bytesPerSecond))
-			}
-		}
-	}
-	return func() {
-		w.Eventf("the paths between %v and %v have their bandwidth again", side, other)
-		inTurn(lifts...)()
-	}
+	what := fmt.Sprintf("carries only %d bytes per second", bytesPerSecond)
+	return harmPaths(w, what, someDirections(random, side, other), func(from, to string) func() {
+		return w.Network.LimitBandwidth(from, to, bytesPerSecond)
+	})
 }
 
 // carries reports whether a path is open, has its full bandwidth, and neither node is slow. A throttled path may be as
@@ -41,7 +32,7 @@ func (w *World) carries(from, to *Node) bool {
 	return w.Network.Reaches(from.Name, to.Name) && !w.Network.Limited(from.Name, to.Name) && !from.slow() && !to.slow()
 }
 
-// congested reports whether one of the nodes has a slow disk, or little bandwidth to another of
+// congested reports whether one of the nodes has a slow disk, or a narrow or lossy path to another of
 // them. A growing queue can then make a status untrue at any moment, however long ago the fault
 // began. Such a node can also stay a leader, with a slow disk for about 20 s, and so slow down a
 // healthy majority.

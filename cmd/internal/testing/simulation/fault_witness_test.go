@@ -84,7 +84,13 @@ func (x *Witness) roundTrip() time.Duration { return 2 * time.Duration(x.delay.L
 // serves reports whether a node can read and write the witness fast enough to renew its lease.
 func (x *Witness) serves(n *Node) bool {
 	faults := x.down.Load() + x.readOnly.Load() + x.mute.Load()
-	return faults == 0 && x.roundTrip() < 400*time.Millisecond && x.world.Network.Reaches(n.Name, WitnessName)
+	network := x.world.Network
+	reached := network.Reaches(n.Name, WitnessName) && network.Reaches(WitnessName, n.Name)
+	return faults == 0 && x.roundTrip() < 400*time.Millisecond && reached && !x.isBehindPoorPath(n)
+}
+
+func (x *Witness) isBehindPoorPath(n *Node) bool {
+	return x.world.Network.Limited(n.Name, WitnessName) || x.world.Network.Limited(WitnessName, n.Name)
 }
 
 func harmWitness(w *World, state string, counter *atomic.Int64, amount int64) (end func()) {

@@ -36,6 +36,7 @@ type Node struct {
 	clockOffset atomic.Int64 // the time.Duration by which the wall clock is wrong
 	slowSyncs   atomic.Int64 // the time.Duration that a sync may take
 	paused      atomic.Pointer[process]
+	starved     atomic.Bool
 	shortage    atomic.Pointer[shortage]
 	diskFull    atomic.Bool
 	diskBytes   uint64      // the size of the disk from the next start on, or 0 for a huge one

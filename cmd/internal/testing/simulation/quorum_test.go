@@ -39,8 +39,10 @@ func (n *Node) sound() bool {
 	return n.Running() && !n.diskFull.Load() && !n.diskFails.Load() && !n.slow()
 }
 
-// slow reports whether the node is paused, or has a slow disk.
-func (n *Node) slow() bool { return n.paused.Load() != nil || n.slowSyncs.Load() > 0 }
+// slow reports whether the node is paused or starved, or has a slow disk.
+func (n *Node) slow() bool {
+	return n.paused.Load() != nil || n.starved.Load() || n.slowSyncs.Load() > 0
+}
 
 // views returns the views of the site's sound nodes that answer.
 func (s *Site) views() (views []view) {

@@ -58,6 +58,20 @@ func TestHealthyNodesServeBesideOneThatGetsOnlySmallPackets(t *testing.T) {
 	})
 }
 
+func TestALeaderWithAWrongMTUReleasesItsClientsSoon(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		leader := startSiteOfGroups(w, 3, 1).awaitLeaderOf(1)
+		client := leader.openClient("")
+		client.declare("classic", "work")
+		closed := client.conn.NotifyClose(make(chan *amqp.Error, 1))
+		defer dropLargePackets(w, [2][]string{{leader.Name}, peersOf(leader)})()
+		began := time.Now()
+		client.send("work", strings.Repeat("x", 4000))
+		nextFrom(w, "the close", closed)
+		w.wantWithin("the release", time.Since(began), 5*time.Second)
+	})
+}
+
 func TestTheStandbyTakesOverFromASiteThatAnswersAndCommitsNothing(t *testing.T) {
 	hang := func(nodes []*Node) func() {
 		(&Site{Nodes: nodes}).delayLogSyncs(40 * time.Second)

@@ -52,11 +52,19 @@ func limpingTheme() Catalog {
 		{DropLargePackets, severalNodes},
 		{DropLargePackets, severalNodes},
 		{ThrottleNode, severalNodes},
+		{LosePacketsAtNode, severalNodes},
+		{LosePacketsInSite, severalNodes},
 		{SlowDisk, exactReplay},
 		{PauseNode, exactReplay},
 		{KillNode, anyWorld},
 	}
-	c.PairFaults = []Part[Fault]{{ThrottleSites, twoSites}, {SlowWitness, withWitness}}
+	c.PairFaults = []Part[Fault]{
+		{ThrottleSites, twoSites},
+		{DropLargePacketsBetweenSites, twoSites},
+		{LosePacketsBetweenSites, twoSites},
+		{SlowWitness, withWitness},
+		{HarmPathToWitness, withWitness},
+	}
 	return c
 }
 
