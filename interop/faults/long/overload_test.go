@@ -2,6 +2,7 @@ package long
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"slices"
@@ -28,6 +29,14 @@ func TestFullOverloadOnHealthyNodesMovesNothing(t *testing.T) {
 	p := harness.StartPair(t, harness.PairOptions{Nodes: 3, StandbyNodes: 1, Direct: true, Args: append(witness, "--groups", "1")})
 	must(t, p.Protect(3*time.Second)) // the shortest time
 	sidecar := harness.StartSidecar(t, p.Source.Node(1).AMQP)
+	harness.Eventually(t, func(ctx context.Context) error { // the first leaders are spread once, whatever the load
+		groups, err := p.Source.Node(1).Groups(ctx)
+		if err == nil && (groups[0].Leader == groups[1].Leader || groups[0].Leader == 0) {
+			return errors.New("the leaders have not been spread yet")
+		}
+		return err
+	})
+	must(t, p.WaitProtected(harness.Patience))
 	before := standing(t, p, sidecar)
 	rounds := max(2, int(*overload/overloadRound))
 	for round := range rounds {

@@ -193,6 +193,9 @@ func longSuites() []suite {
 	long := []string{"-long"}
 	return []suite{
 		{name: "full-size", tests: []goTest{{dir: "interop/faults/long", args: long}}},
+		{name: "overload", needs: "all", tests: []goTest{
+			{dir: "interop/faults/long", flags: "-run=FullOverload", args: []string{"-overload=10m"}},
+		}},
 		{name: "protection", tests: []goTest{
 			{dir: "cmd/internal/testing/simulation", flags: "-run=CostsNoMoreThanStated", args: []string{"-seeds=500"}},
 		}},
