@@ -197,3 +197,13 @@ func (n *Node) DeclareQueues(ctx context.Context, count int) error {
 	}
 	return nil
 }
+
+// Problem is a row of /api/problems, as far as the tests look at it.
+type Problem struct{ ID, Node, What, Why, Remedy string }
+
+// Problems returns the problems of the node's cluster.
+func (n *Node) Problems(ctx context.Context) ([]Problem, error) {
+	var problems []Problem
+	err := n.Get(ctx, "/api/problems", &problems)
+	return problems, err
+}

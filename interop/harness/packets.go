@@ -8,7 +8,9 @@ import (
 )
 
 // InGroup returns a wrapper command that runs a process with a group id, by which a Path recognizes its connections.
-func InGroup(id int) []string { return []string{"setpriv", "--clear-groups", "--regid", fmt.Sprint(id)} }
+func InGroup(id int) []string {
+	return []string{"setpriv", "--clear-groups", "--regid", fmt.Sprint(id)}
+}
 
 // Path selects TCP connections on the loopback device.
 type Path struct {

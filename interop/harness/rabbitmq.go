@@ -1,12 +1,14 @@
 package harness
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -23,6 +25,7 @@ const rabbitMQBoot = 10 * time.Minute
 // ends with the test.
 type RabbitMQ struct {
 	Admin, URL string   // the URLs of the HTTP API and the AMQP port
+	Peer       string   // the address at which the other nodes connect
 	Wrap       []string // a command that runs the server from the next Start on
 
 	t    testing.TB
@@ -107,6 +110,7 @@ func startRabbitMQs(t testing.TB, sbin, path string, configs, plugins []string) 
 			}
 		}
 		r := &RabbitMQ{Admin: "http://" + addresses[1], URL: "amqp://guest:guest@" + addresses[0] + "/", t: t, dir: dir, sbin: sbin}
+		r.Peer = addresses[2]
 		r.env = append(os.Environ(), "HOME="+home, "PATH="+path, "RABBITMQ_NODENAME="+name+"@localhost", "RABBITMQ_CONF_ENV_FILE=/dev/null",
 			"RABBITMQ_CONFIG_FILE="+filepath.Join(dir, "rabbitmq"), "RABBITMQ_ENABLED_PLUGINS_FILE="+filepath.Join(dir, "enabled_plugins"),
 			"RABBITMQ_MNESIA_BASE="+dir, "RABBITMQ_LOG_BASE="+dir, "RABBITMQ_PID_FILE="+filepath.Join(dir, "pid"),
@@ -169,6 +173,21 @@ func (r *RabbitMQ) Pause() error { return syscall.Kill(-r.Pid(), syscall.SIGSTOP
 
 // Resume continues the processes that Pause has stopped.
 func (r *RabbitMQ) Resume() error { return syscall.Kill(-r.Pid(), syscall.SIGCONT) }
+
+// SlowDisk is like Node.SlowDisk, but needs the permission to trace.
+func (r *RabbitMQ) SlowDisk(delay time.Duration) (stop func()) {
+	r.t.Helper()
+	text, readErr := os.ReadFile(filepath.Join(r.dir, "pid")) // of Erlang's process
+	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	if err != nil {
+		r.t.Fatal(errors.Join(readErr, err))
+	}
+	stop, attached, err := delaySyncs(pid, delay)
+	if !attached {
+		r.t.Fatalf("strace has not attached (error: %v)", err)
+	}
+	return stop
+}
 
 // Pid returns the id of RabbitMQ's root process.
 func (r *RabbitMQ) Pid() int { return r.cmd.Process.Pid }

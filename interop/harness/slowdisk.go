@@ -2,26 +2,34 @@ package harness
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"os/exec"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // SlowDisk attaches strace to delay each fdatasync and fsync of the node, until stop is called.
 // Without permission to trace, it pauses and resumes the process every 50 ms instead. how names the
 // method used.
 func (n *Node) SlowDisk(delay time.Duration) (stop func(), how string, err error) {
-	stop, attached, err := n.inject("fdatasync,fsync", fmt.Sprintf("delay_exit=%d", delay.Microseconds()))
+	stop, attached, err := delaySyncs(n.Pid(), delay)
 	if err != nil {
 		return nil, "", fmt.Errorf("slow disk: %w", err)
 	}
 	if !attached {
-		return n.strobe(50 * time.Millisecond), "process strobed, since strace may not attach", nil
+		return Starve(n, 50*time.Millisecond, 100*time.Millisecond), "process strobed, since strace may not attach", nil
 	}
 	return stop, fmt.Sprintf("fdatasync delayed by %v", delay), nil
+}
+
+func delaySyncs(pid int, delay time.Duration) (stop func(), attached bool, err error) {
+	return inject(pid, "fdatasync,fsync", fmt.Sprintf("delay_exit=%d", delay.Microseconds()))
 }
 
 // Delaying returns a wrapper command under which some system calls, such as "fsync,fdatasync", take
@@ -36,7 +44,7 @@ func Delaying(calls string, delay time.Duration) []string {
 // HangDisk blocks every fdatasync and fsync of the node until stop is called, as an unreachable
 // volume would. It needs strace and permission to trace.
 func (n *Node) HangDisk() (stop func(), err error) {
-	stop, attached, err := n.inject("fdatasync,fsync,sync_file_range", fmt.Sprintf("delay_enter=%d", time.Hour.Microseconds()))
+	stop, attached, err := inject(n.Pid(), "fdatasync,fsync,sync_file_range", fmt.Sprintf("delay_enter=%d", time.Hour.Microseconds()))
 	if err == nil && !attached {
 		err = errors.New("strace may not attach")
 	}
@@ -49,7 +57,7 @@ func (n *Node) HangDisk() (stop func(), err error) {
 // FullDisk makes the allocation of new log files fail with ENOSPC, until stop is called. It needs
 // strace and permission to trace.
 func (n *Node) FullDisk() (stop func(), err error) {
-	stop, attached, err := n.inject("fallocate", "error=ENOSPC")
+	stop, attached, err := inject(n.Pid(), "fallocate", "error=ENOSPC")
 	if err == nil && !attached {
 		err = errors.New("strace may not attach")
 	}
@@ -61,11 +69,11 @@ func (n *Node) FullDisk() (stop func(), err error) {
 
 // inject attaches strace, which injects a delay or an error into the given system calls until stop
 // is called. attached is false if tracing is not permitted.
-func (n *Node) inject(calls, what string) (stop func(), attached bool, err error) {
+func inject(pid int, calls, what string) (stop func(), attached bool, err error) {
 	if _, err := exec.LookPath("strace"); err != nil {
 		return nil, false, fmt.Errorf("%w: install strace", err)
 	}
-	cmd := exec.Command("strace", "-f", "-p", fmt.Sprint(n.Pid()), "-o", "/dev/null", "-e", "trace="+calls, "-e", "inject="+calls+":"+what)
+	cmd := exec.Command("strace", "-f", "-p", fmt.Sprint(pid), "-o", "/dev/null", "-e", "trace="+calls, "-e", "inject="+calls+":"+what)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	said, err := cmd.StderrPipe()
 	if err != nil {
@@ -85,30 +93,27 @@ func (n *Node) inject(calls, what string) (stop func(), attached bool, err error
 	}, true, nil
 }
 
-// strobe alternately pauses and resumes the process until stop is called.
-func (n *Node) strobe(period time.Duration) (stop func()) {
-	end := make(chan struct{})
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		tick := time.NewTicker(period)
-		defer tick.Stop()
-		for stopped := false; ; stopped = !stopped {
-			if stopped {
-				_ = n.Resume()
-			} else {
-				_ = n.Pause()
-			}
-			select {
-			case <-tick.C:
-			case <-end:
-				_ = n.Resume()
-				return
-			}
+// Process is a broker's process that can be paused.
+type Process interface {
+	Pause() error
+	Resume() error
+}
+
+// Starve lets a process run only for the last part of each period, until stop is called.
+func Starve(p Process, runs, period time.Duration) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		for ctx.Err() == nil {
+			resumes := time.Now().Add(period - runs)
+			_ = p.Pause() // the process may have ended
+			task.Sleep(ctx, time.Until(resumes))
+			_ = p.Resume()
+			task.Sleep(ctx, runs)
 		}
-	}()
+	})
 	return func() {
-		close(end)
-		<-ended
+		cancel()
+		running.Wait()
 	}
 }

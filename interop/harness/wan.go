@@ -79,7 +79,7 @@ func StartWAN(t testing.TB) *WAN {
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	w, device := &WAN{t: t}, OpenTUN(t, "wan")
-	w.shell(NarrowLoopback + "ip link set wan mtu 1500 txqueuelen 20000 up; ip route add " + WANHost + " dev wan src 127.0.0.1")
+	shell(t, NarrowLoopback+"ip link set wan mtu 1500 txqueuelen 20000 up; ip route add "+WANHost+" dev wan src 127.0.0.1")
 	packets := make(chan chunk, 1<<16)
 	running.Go(func() {
 		defer close(packets)
@@ -113,15 +113,15 @@ func (w *WAN) SetRoundTrip(d time.Duration) { w.delay.Store(int64(d / 2)) }
 // SetLoss drops a random share of the packets in both directions.
 func (w *WAN) SetLoss(perMille int) {
 	w.t.Helper()
-	w.shell(fmt.Sprintf(`nft -f - <<END
+	shell(w.t, fmt.Sprintf(`nft -f - <<END
 flush ruleset
 table ip wan { chain input { type filter hook input priority 0; iifname "wan" numgen random mod 1000 < %d drop; }; }
 END`, perMille))
 }
 
-func (w *WAN) shell(script string) {
-	w.t.Helper()
+func shell(t testing.TB, script string) {
+	t.Helper()
 	if out, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
-		w.t.Fatalf("%s: %v\n%s", script, err, out)
+		t.Fatalf("%s: %v\n%s", script, err, out)
 	}
 }
