@@ -143,3 +143,26 @@ func TestAWrongMTUIsFoundInSpiteOfRandomLoss(t *testing.T) {
 		}
 	})
 }
+
+func TestANodeThatLosesATenthOfItsPacketsIsLateInMostSeconds(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
+		network := simnet.New(time.Millisecond)
+		ends := connectThree(t, network, true)
+		for i, peer := range []string{"n2", "n3"} {
+			network.LosePackets("n1", peer, 0.1, uint64(2*i))
+			network.LosePackets(peer, "n1", 0.1, uint64(2*i+1))
+		}
+		late := map[uint64]int{}
+		for range 300 {
+			time.Sleep(time.Second)
+			for _, e := range ends {
+				if wait, _ := e.Delay(); wait >= lateBy {
+					late[e.opts.Self]++
+				}
+			}
+		}
+		if late[1] < 165 || late[2]+late[3] > 0 {
+			t.Errorf("of 300 seconds, the nodes were late in %v", late)
+		}
+	})
+}
