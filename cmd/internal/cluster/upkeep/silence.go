@@ -38,7 +38,7 @@ func SilenceTask(set *groups.Set) task.Task {
 				wait = min(wait, silencePause)
 			}
 		}
-		return task.After(min(wait, reportSlowCommands(set)))
+		return task.After(max(min(wait, reportSlowCommands(set)), time.Millisecond)) // a shorter wait may not advance a slow clock
 	}}
 }
 

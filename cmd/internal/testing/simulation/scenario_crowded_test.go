@@ -52,7 +52,8 @@ func TestConnectionsMoveFromACrowdedNodeToIdleOnesThatAreAsGood(t *testing.T) {
 			pending, err := channels[sent%crowd].PublishWithDeferredConfirm("", "work", false, false, amqp.Publishing{
 				Body: []byte(strconv.Itoa(sent)),
 			})
-			if sent++; err != nil || !pending.Wait() {
+			sent++
+			if err != nil || !pending.Wait() {
 				w.Errorf("the application has noticed a move: %v", err)
 			}
 			longest = max(longest, time.Since(asked))
