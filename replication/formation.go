@@ -24,6 +24,7 @@ const formationTicks = 200
 // formation is the state of a system group that has only its first membership.
 type formation struct {
 	hasCluster map[uint64]bool // each node's latest answer
+	refused    bool            // a node with a cluster has refused this one; it may be away by now
 }
 
 func (g *Group) beginFormation() {
@@ -76,7 +77,10 @@ func (g *Group) foundingEvidence() founding.Evidence {
 		if strings.Contains(refusal, lostData) { // by an older release
 			g.env.forgetAll()
 		}
-		e.Exists = e.Exists || hasCluster || strings.Contains(refusal, lostData) || strings.Contains(refusal, notMember)
+		if strings.Contains(refusal, lostData) || strings.Contains(refusal, notMember) {
+			g.formation.refused = true
+		}
+		e.Exists = e.Exists || hasCluster || g.formation.refused
 		e.Unanswered = e.Unanswered || (!answered && id != g.env.self)
 	}
 	return e

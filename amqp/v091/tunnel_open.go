@@ -17,7 +17,7 @@ import (
 
 // beginTunnel takes the frame with which a client asks for a tunnel.
 func (r *receiver) beginTunnel(f *wire.Frame) *fault {
-	t := new(tunnelInput)
+	t := &tunnelInput{grace: graceBytes} // a link with its own tunnel can get credit from its connection during an alarm
 	if r.tunnel != nil || r.greeting != nil || !exact.Decode(f, &t.Tunnel) || len(f.Payload) > 2*frameMax {
 		return refuse(core.CodeSyntaxError, 0, "a tunnel must begin with one well-formed request, before the hello")
 	}

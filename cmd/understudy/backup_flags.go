@@ -1,18 +1,11 @@
 package main
 
 import (
-	"errors"
-	"fmt"
-	"os"
-	"strings"
-
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
-	"github.com/understudy-mq/understudy/internal/textfile"
-	"github.com/understudy-mq/understudy/internal/tokenfile"
 )
 
 // s3Flags are the flags that say how to reach an S3 store.
@@ -28,28 +21,7 @@ func (s *s3Flags) declare(cmd *cobra.Command) {
 
 // read returns the flags' values, with the contents of the files that they name.
 func (s *s3Flags) read() (api.BackupStore, error) {
-	store := api.BackupStore{Endpoint: s.endpoint, Region: s.region}
-	if s.caFile != "" {
-		pem, err := textfile.ReadPEM(s.caFile)
-		if err != nil {
-			return store, fmt.Errorf("--s3-ca: %w", err)
-		}
-		store.CA = string(pem)
-	}
-	if s.credentialsFile == "" {
-		return store, nil
-	}
-	text, err := os.ReadFile(s.credentialsFile)
-	if err != nil { // the path is left out, because the keys themselves may have been given
-		return store, fmt.Errorf("--s3-credentials-file: %w", errors.Unwrap(err))
-	}
-	if lines := tokenfile.Parse(text); len(lines) == 1 {
-		store.AccessKey, store.SecretKey, _ = strings.Cut(lines[0], ":")
-	}
-	if store.AccessKey == "" || store.SecretKey == "" {
-		return store, errors.New("--s3-credentials-file must hold one line of the form ACCESS_KEY:SECRET_KEY")
-	}
-	return store, nil
+	return backup.StoreFiles{Endpoint: s.endpoint, Region: s.region, CA: s.caFile, Credentials: s.credentialsFile}.Read()
 }
 
 // encryptionFlags are the flags that say how a backup is encrypted.

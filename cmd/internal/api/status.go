@@ -147,6 +147,7 @@ const (
 	ProblemAsyncVhosts        = "asynchronous-vhosts"
 	ProblemStandbyUnfit       = "standby-cannot-serve"
 	ProblemSidecarStranded    = "sidecar-cannot-reach-standby"
+	ProblemSettingsNotInForce = "settings-not-in-force"
 	ProblemBackupEnded        = "backup-ended"
 	ProblemConfirmsDegraded   = "confirms-degraded"
 	ProblemFenced             = "fenced"

@@ -78,6 +78,7 @@ func (c *Config) bindTLS(f *pflag.FlagSet) {
 	f.StringVar(&c.PeerTLSKey, "peer-tls-key", c.PeerTLSKey, "private key of --peer-tls-cert (PEM)")
 	f.StringVar(&c.PeerTLSCA, "peer-tls-ca", c.PeerTLSCA, "CA that verifies the other nodes (PEM)")
 	c.bindPeerSecret(f)
+	c.bindDeclared(f)
 }
 
 func (c *Config) bindReplication(f *pflag.FlagSet) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/core"
@@ -165,6 +166,27 @@ type Config struct {
 	WitnessTLSKey    string `yaml:"witness-tls-key" as:"path"`
 	WitnessTLSCA     string `yaml:"witness-tls-ca" as:"path"`
 
+	Sites             string  `yaml:"sites" as:"sites"` // SITE=HOST:LINKPORT,...
+	SitesSecretFile   string  `yaml:"sites-secret-file" as:"path"`
+	ReplicationMode   string  `yaml:"replication-mode" as:"choice"` // "" leaves it to the commands, as do Failover and BackupTo
+	ReplicationOnLoss string  `yaml:"replication-on-loss"`
+	Failover          string  `yaml:"failover" as:"choice"`
+	FailoverAfter     float64 `yaml:"failover-after" as:"seconds"`
+
+	BackupTo                string `yaml:"backup-to"`
+	BackupKeep              int    `yaml:"backup-keep"`
+	BackupEncryptTo         string `yaml:"backup-encrypt-to" as:"keys"`
+	BackupS3Endpoint        string `yaml:"backup-s3-endpoint" as:"url"`
+	BackupS3Region          string `yaml:"backup-s3-region"`
+	BackupS3CA              string `yaml:"backup-s3-ca" as:"path"`
+	BackupS3CredentialsFile string `yaml:"backup-s3-credentials-file" as:"path"`
+
+	RestoreFrom         string `yaml:"restore-from"`
+	RestoreAt           string `yaml:"restore-at"`
+	RestoreBackup       string `yaml:"restore-backup"`
+	RestoreIdentityFile string `yaml:"restore-identity-file" as:"path"`
+	RecoverFrom         string `yaml:"recover-from"` // NODE@CLUSTER-ID
+
 	EncryptionKeyFile    string `yaml:"encryption-key-file" as:"path"`
 	EncryptionKeyCommand string `yaml:"encryption-key-command"`
 
@@ -304,6 +326,8 @@ func Default() Config {
 
 		LinkHoldSeconds:     3600,
 		LinkHoldDiskPercent: 80,
+		FailoverAfter:       failoverAfterDefault,
+		BackupKeep:          api.DefaultBackupPlan().Keep,
 
 		DefaultUser:     guest,
 		DefaultVhost:    "/",
@@ -358,6 +382,7 @@ func (c *Config) Files() []*string {
 		&c.LinkTLSCert, &c.LinkTLSKey, &c.LinkTLSCA, &c.WitnessTokenFile, &c.WitnessTLSCert, &c.WitnessTLSKey, &c.WitnessTLSCA,
 		&c.PairFile, &c.LDAPBindPasswordFile, &c.LDAPTLSCA, &c.LDAPTLSCert, &c.LDAPTLSKey,
 		&c.AuthHTTPTLSCA, &c.AuthHTTPTLSCert, &c.AuthHTTPTLSKey, &c.WebTLSCert, &c.WebTLSKey,
+		&c.SitesSecretFile, &c.BackupS3CA, &c.BackupS3CredentialsFile, &c.RestoreIdentityFile,
 	}
 }
 

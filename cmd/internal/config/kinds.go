@@ -86,6 +86,11 @@ var kinds = map[string]kind{
 		expects: "a list of sizes and percentages", example: "[1GiB, 5%]",
 		shape: several, needsItem: true, canonical: canonicalFloor,
 	},
+	"keys": {expects: "a list of public keys", example: "[age1...]", shape: several, canonical: asWritten},
+	"sites": {
+		expects: "a list of sites with addresses", example: "[east=10.0.0.1:7500, west=10.0.1.1:7500]",
+		shape: several, canonical: canonicalMember,
+	},
 	"members": {
 		expects: "a map of node IDs to addresses", example: "{1: 10.0.0.1:7400, 2: 10.0.0.2:7400}",
 		shape: severalOrMap, canonical: canonicalMember,

@@ -14,11 +14,12 @@ import (
 
 // A text setting counts as a secret unless its kind or its name is listed here.
 var (
-	publicKinds = strings.Fields("choice sampling address addresses listener optional members networks backends hosts floors names origins")
+	publicKinds = strings.Fields("choice sampling address addresses listener optional members networks backends hosts floors names origins sites")
 	publicNames = strings.Fields(`zone site-name default-user default-vhost event-exchange-vhost admin-path-prefix ldap-bind-dn
 		auth-http-tls-server-name mqtt-vhost mqtt-exchange mqtt-anonymous-user stomp-vhost stomp-topic-exchange stomp-anonymous-user
-		web-mqtt-path web-stomp-path`)
+		web-mqtt-path web-stomp-path replication-on-loss backup-s3-region restore-at restore-backup recover-from`)
 	urlKinds  = strings.Fields("url urls ldap-urls listeners")
+	urlNames  = strings.Fields("witness backup-to restore-from")
 	pathKinds = strings.Fields("path tokens")
 )
 
@@ -67,7 +68,7 @@ func (s setting) shown() string {
 
 func (s setting) isURL() bool {
 	text := s.value.String()
-	return (slices.Contains(urlKinds, s.kind) || s.name == "witness") &&
+	return (slices.Contains(urlKinds, s.kind) || slices.Contains(urlNames, s.name)) &&
 		strings.Contains(text, "://") && !strings.ContainsAny(text, " \t\n")
 }
 

@@ -66,6 +66,7 @@ func (c Config) faults() (f Faults) {
 	c.checkAuthBackends(&f)
 	c.checkAuthHTTP(&f)
 	c.checkLink(&f)
+	c.checkDeclared(&f)
 	c.checkLimits(&f)
 	c.checkTracing(&f)
 	c.checkEncryption(&f)
@@ -163,7 +164,7 @@ func (c Config) checkMembers(f *Faults) {
 		switch {
 		case err != nil:
 			f.add("cluster", "%v", err)
-		case members[c.NodeID] == "" && c.Join == "":
+		case members[c.NodeID] == "" && c.Join == "" && c.Sites == "":
 			f.add("cluster", "does not list this node (--node-id %d): add it, or set --join", c.NodeID)
 		}
 	}
@@ -183,7 +184,7 @@ func (c Config) checkPlacement(f *Faults) {
 	switch {
 	case c.Role != RoleReplica && c.Role != RoleProxy:
 		f.add("role", "%q is not a role: expected %s or %s", c.Role, RoleReplica, RoleProxy)
-	case c.Proxy() && c.Join == "":
+	case c.Proxy() && c.Join == "" && c.Sites == "":
 		f.add("role", "a proxy is added to a running cluster: set --join")
 	case c.Proxy() && c.Cluster != "" && first[c.NodeID] != "":
 		f.add("role", "a proxy cannot be an initial member: remove node %d from --cluster", c.NodeID)

@@ -144,6 +144,7 @@ func (n *Node) openManagement() (err error) {
 		Standby:    n.remoteGate,
 		Backup:     n.backedUp,
 		AutoBackup: n.backups,
+		Unapplied:  n.unappliedSettings,
 		Limits:     n.limits,
 		Encryption: n.encryption,
 		Damage:     n.o.damage,

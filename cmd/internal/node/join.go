@@ -67,11 +67,15 @@ func (n *Node) joining(password string) (*joining, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--admin-ca: %w", err)
 	}
+	timeout := joinLimit
+	if n.secret != nil { // --join has the link ports of this site, which need no password
+		web, password, timeout = n.secret.Client(n.o.host()), "", joinTimeout
+	}
 	return &joining{
 		cfg:        n.cfg,
 		password:   password,
 		unattended: n.unattended,
-		timeout:    joinLimit,
+		timeout:    timeout,
 		pause:      joinPause,
 		web:        web,
 		log:        n.log,

@@ -42,6 +42,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/timeline"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/tracing"
+	"github.com/understudy-mq/understudy/cmd/internal/site/declared"
 	"github.com/understudy-mq/understudy/cmd/internal/site/drill"
 	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
@@ -111,6 +112,7 @@ type Options struct {
 	watched  *salvage.Disk // FS, during a recovery
 	damage   *damage.Registry
 	evidence scrub.Evidence // the other nodes' answers just before this attempt to start
+	role     declared.Role  // of a node with the setting sites whose directory is empty
 	// Export writes the unreplicated messages of a former primary that rejoins. May be nil.
 	Export      rejoin.Export
 	repickAfter time.Duration // set by tests: rejoin.Options.RepickAfter
@@ -172,6 +174,7 @@ type Node struct {
 	settings   *reconfigure.Service
 	support    *support.Service
 	rejoin     *rejoin.Service
+	declared   *declared.Service
 	tasks
 	paired
 	forming

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/site/declared"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 	"github.com/understudy-mq/understudy/internal/platform"
 )
@@ -22,7 +23,8 @@ type paired struct {
 	linkPort *pairing.Port
 	linkHost platform.Host // for calls to the other site and the witness
 	pairing  *pairing.Service
-	invited  *api.Cluster // the standby that will add this node, by its invitation
+	secret   *pairing.Secret // nil without the setting sites
+	invited  *api.Cluster    // the standby that will add this node, by its invitation
 }
 
 // acceptInvitation pairs with the primary through the invitation in --pair-file, if the node is
@@ -32,7 +34,7 @@ func (n *Node) acceptInvitation(ctx context.Context) (err error) {
 	if n.cfg.PairFile != "" && (n.invited != nil || n.cfg.Join != "" || n.dir.Identity().Joined) {
 		n.unattended = true
 	}
-	if n.cfg.PairFile != "" && n.dir.Fresh() && n.loader.pending.Swap(nil) != nil {
+	if (n.cfg.PairFile != "" || n.o.role.Action == declared.Follow) && n.dir.Fresh() && n.loader.pending.Swap(nil) != nil {
 		n.log.Info("--load-definitions is ignored at this start: a standby gets its definitions from the primary")
 	}
 	followPair(n)
@@ -91,7 +93,7 @@ func adoptPair(ctx context.Context, n *Node, j *joining) error {
 
 func newPairing(n *Node) *pairing.Service {
 	return pairing.New(pairing.Options{
-		Keys: n.keys, Port: n.linkPort, Groups: n.groups, Logger: n.log, Audit: n.audit.Keep,
+		Keys: n.keys, Port: n.linkPort, Groups: n.groups, Logger: n.log, Audit: n.audit.Keep, Sites: n.serveSites,
 		Refusal: func() error { return n.site.Failover().MayActAsPrimary() }, // the site is opened later
 		AddMember: func(ctx context.Context, id uint64, address string) error {
 			return n.mover.AddMember(ctx, id, address, false)

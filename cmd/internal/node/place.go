@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/discovery"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/internal/founding"
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -25,6 +27,9 @@ import (
 // never reused.
 const successorIncrement = 100
 
+// mustJoinFile marks a node that has seen its cluster, and so never founds one.
+const mustJoinFile = "must-join"
+
 // placeTimeout is how long a node with an empty data directory waits for an existing cluster to
 // respond.
 const placeTimeout = 3 * time.Second
@@ -34,22 +39,32 @@ const placeTimeout = 3 * time.Second
 const isWaiting = "the node is waiting "
 
 // findPlace clears either --cluster or --join if both are set, and gives the replacement of a
-// removed node its new id. It runs before the steps of the start.
-func (n *Node) findPlace(ctx context.Context) {
+// removed node its new id. It is the first step of the start.
+func (n *Node) findPlace(ctx context.Context) error {
 	c := &n.cfg
+	if c.Sites != "" {
+		return n.takeRole()
+	}
 	if c.Cluster == "" || c.Join == "" {
-		return
+		return nil
+	}
+	mustJoin, err := n.leaveUnformed()
+	if err != nil {
+		return err
 	}
 	known := n.dir.Identity()
+	if known.ClusterID == "" {
+		n.joinURLs = c.JoinURLs()
+	}
 	if n.dir.Fresh() {
 		first, _ := c.Members() // the settings were validated
-		n.joinURLs = c.JoinURLs()
 		// Without an answer, a first member still founds nothing before it has asked the others.
 		if cluster, _ := n.clusterAtJoin(ctx); cluster != nil && cluster.ID != "" {
 			n.founded = true
 			n.takeID(successorID(c.NodeID, cluster.Removed))
+			mustJoin = mustJoin || !hasMember(cluster, c.NodeID)
 		}
-		n.unattended = first[c.NodeID] == "" || (n.founded && len(first) == 1)
+		n.unattended = mustJoin || first[c.NodeID] == "" || (n.founded && len(first) == 1)
 	} else {
 		n.unattended = known.Joined
 		if (known.Joined || known.JoinedBefore) && known.NodeID%successorIncrement == c.NodeID%successorIncrement {
@@ -66,6 +81,39 @@ func (n *Node) findPlace(ctx context.Context) {
 		c.Join = ""
 	}
 	n.o.Config = *c
+	return nil
+}
+
+func hasMember(cluster *api.Cluster, id uint64) bool {
+	return slices.ContainsFunc(cluster.Members, func(m api.Member) bool { return m.ID == id })
+}
+
+// joinIfExcluded restarts a first member as a joining node if the cluster at --join exists without it, as after a restore
+// into another node. The node could otherwise found a second cluster as soon as that one is away.
+func (n *Node) joinIfExcluded(ctx context.Context) {
+	for !n.unattended && len(n.joinURLs) > 0 && n.ClusterID() == "" && task.Sleep(ctx, joinPause) {
+		cluster, _ := n.clusterAtJoin(ctx)
+		if cluster == nil || cluster.ID == "" || hasMember(cluster, n.cfg.NodeID) || n.ClusterID() != "" {
+			continue
+		}
+		if err := n.dir.Replace(mustJoinFile, nil); err != nil {
+			n.log.Warn("cannot record that this node must join its cluster", "error", err)
+			continue
+		}
+		n.log.Warn("the cluster exists without this node, which starts again to join it", "cluster", cluster.ID)
+		n.restart()
+		return
+	}
+}
+
+// leaveUnformed reports whether the node has seen a cluster that exists without it. It then moves the files of its own
+// attempt to form one aside.
+func (n *Node) leaveUnformed() (mustJoin bool, err error) {
+	known := n.dir.Identity()
+	if mustJoin, err = n.dir.Has(mustJoinFile); !mustJoin || n.dir.Fresh() || known.ClusterID != "" {
+		return mustJoin, err
+	}
+	return true, n.dir.SetAside(filepath.Join(datadir.LeftDir, "unformed"), clusterFiles)
 }
 
 // becomeJoiner clears the settings with which the node would found a cluster. A joining node takes its

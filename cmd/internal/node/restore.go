@@ -16,6 +16,14 @@ import (
 type RestoreOptions struct {
 	Options
 	Past standby.Past
+
+	declared *declaredRestore // nil for the command
+}
+
+// declaredRestore is a restore by the setting restore-from.
+type declaredRestore struct {
+	clients []string // the client addresses of the nodes that are known to be empty
+	done    func(context.Context) error
 }
 
 // Restore creates the data directory of a new cluster's first node from a backup, with no port
@@ -27,7 +35,7 @@ func Restore(ctx context.Context, o RestoreOptions) (r standby.Restored, err err
 	if err != nil {
 		return r, err
 	}
-	if r, err = n.restore(ctx, o.Past); err == nil {
+	if r, err = n.restore(ctx, o.Past, o.declared); err == nil {
 		return r, n.close(ctx)
 	}
 	return r, errors.Join(err, n.close(ctx), n.dir.UndoRestore())
@@ -58,7 +66,7 @@ func (n *Node) withPast(ctx context.Context, past standby.Past, work func() erro
 	return n.withRaft(ctx, work)
 }
 
-func (n *Node) restore(ctx context.Context, past standby.Past) (r standby.Restored, err error) {
+func (n *Node) restore(ctx context.Context, past standby.Past, declared *declaredRestore) (r standby.Restored, err error) {
 	err = n.withPast(ctx, past, func() (err error) {
 		r, err = standby.Relive(ctx, n.groups, n.levels.Reads(), n.cfg.Peer, n.seed, past)
 		if err != nil {
@@ -68,6 +76,11 @@ func (n *Node) restore(ctx context.Context, past standby.Past) (r standby.Restor
 		if err != nil {
 			return err
 		}
+		if declared != nil {
+			if err := n.restoreAsDeclared(ctx, declared.clients); err != nil {
+				return err
+			}
+		}
 		return errors.Join(autobackup.Pause(ctx, n.groups), migrations.Pause(ctx, n.groups), sitemap.RenewDeployment(ctx, n.groups))
 	})
 	if err != nil {
@@ -76,5 +89,8 @@ func (n *Node) restore(ctx context.Context, past standby.Past) (r standby.Restor
 	if err := n.dir.SetGroups(len(n.groups.Data())); err != nil {
 		return r, err
 	}
-	return r, n.dir.FinishRestore()
+	if err := n.dir.FinishRestore(); err != nil || declared == nil {
+		return r, err
+	}
+	return r, declared.done(ctx)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 
 	"github.com/understudy-mq/understudy/amqp/listener"
@@ -54,7 +55,6 @@ func startOnce(ctx context.Context, o Options) (_ *Node, failure error) {
 		return nil, errors.Join(err, dir.Close())
 	}
 	n := newNode(o, dir)
-	n.findPlace(ctx)
 	if err := n.take(ctx, n.startSteps(ctx)); err != nil {
 		return nil, err
 	}
@@ -109,6 +109,7 @@ type step func() error
 // those that change the data directory.
 func (n *Node) startSteps(ctx context.Context) []step {
 	return []step{
+		func() error { return n.findPlace(ctx) },
 		n.depart,
 		n.checkRabbitMQ,
 		n.adoptPlan,
@@ -116,6 +117,7 @@ func (n *Node) startSteps(ctx context.Context) []step {
 		n.loader.takeDefinitions,
 		n.takePassword,
 		n.takePeerSecret,
+		n.takeSitesSecret,
 		n.checkLDAP,
 		n.prepareAuthHTTP,
 		func() error { return n.lookForCluster(ctx) },
@@ -139,6 +141,7 @@ func (n *Node) startSteps(ctx context.Context) []step {
 		n.openRejoin,
 		n.openSettings,
 		n.openManagement,
+		n.openDeclared,
 		n.openSupport,
 		n.connect,
 		func() error { return n.installSeed(ctx) },
@@ -195,6 +198,9 @@ func (n *Node) claim(ctx context.Context) error {
 		want.Joined = true
 	case n.dir.Fresh() && n.cfg.Join != "":
 		cluster, err := n.join(ctx)
+		if err != nil && n.secret != nil && ctx.Err() == nil { // the site's cluster may have changed
+			return fmt.Errorf("%w: %w", errRoleLost, err)
+		}
 		if err != nil {
 			return err
 		}
@@ -215,6 +221,9 @@ func (n *Node) claim(ctx context.Context) error {
 		want.Groups = known.Groups
 	}
 	n.founding = n.dir.Fresh() && !n.founded && !want.Joined && seed == nil && !n.cfg.Standby
+	if err := n.requireRole(); err != nil {
+		return err
+	}
 	want.Provisional = n.founding && n.plan != nil && (n.plan.Size > 1 || n.found.Unlisted)
 	n.filling.Joined = n.dir.Fresh() && want.Joined
 	want.Balance = balanceNewClusters && !want.Joined

@@ -38,8 +38,12 @@ func (lostEnd) Error() string { return "the log's end may have had confirmed mes
 func Start(ctx context.Context, o Options) (*Node, error) {
 	d := damagedStart{o: o, retry: retryFirst}
 	for {
-		n, err := startOnce(ctx, d.o)
-		if errors.Is(err, rejoin.ErrRedirected) {
+		var n *Node
+		var err error
+		if d.o.role, err = findRole(ctx, d.o); err == nil {
+			n, err = startOnce(ctx, d.o)
+		}
+		if errors.Is(err, rejoin.ErrRedirected) || (errors.Is(err, errRoleLost) && task.Sleep(ctx, surveyPause)) {
 			o.Logger.Warn("the node starts again", "reason", err)
 			continue
 		}

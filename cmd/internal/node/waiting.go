@@ -15,50 +15,54 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// waitingPort serves the admin port while a rejoin converts the data directory, or damage delays the start, before the node
-// exists. The other ports stay closed, so that clients try their next address at once.
+// waitingPort serves the admin port and the metrics port before the node exists: while it looks for its role, a rejoin converts
+// the data directory, or damage delays the start. The other ports stay closed, so that clients try their next
+// address at once.
 type waitingPort struct {
 	o       *Options
 	handler swappableHandler
-	server  *http.Server // nil until the port is open
-	serving sync.WaitGroup
+	stops   []func()
 }
 
-// explain makes the admin port answer with a reason why the node does not serve. The first call opens
-// the port.
+// explain makes the ports answer with a reason why the node does not serve. The first call opens them.
 func (p *waitingPort) explain(reason string) {
 	page := startingPage(reason, nil)
-	if p.handler.now.Swap(&page) != nil || p.o.Config.Admin == "" {
+	if p.handler.now.Swap(&page) != nil {
 		return
 	}
-	l, err := p.listen()
-	if err != nil { // the start reports it again, and fails
-		p.o.Logger.Warn("cannot open the admin port", "error", err)
-		return
-	}
-	p.serving.Go(func() {
-		defer panics.Recover(p.o.Logger, panics.Request, nil)
-		if err := p.server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			p.o.Logger.Warn("cannot serve the admin port", "error", err)
-		}
-	})
-}
-
-func (p *waitingPort) listen() (l net.Listener, err error) {
 	cfg := &p.o.Config
 	var secure *tls.Config
+	var err error
 	if cfg.AdminTLSCert != "" {
-		if secure, err = certs.Server(certs.Files{Cert: cfg.AdminTLSCert, Key: cfg.AdminTLSKey}, p.o.Logger); err != nil {
-			return nil, err
+		if secure, err = certs.Server(certs.Files{Cert: cfg.AdminTLSCert, Key: cfg.AdminTLSKey}, p.o.Logger); err == nil {
+			restrictTLS(cfg, "admin-tls-cert", secure)
 		}
-		restrictTLS(cfg, "admin-tls-cert", secure)
 	}
-	if l, err = p.o.host().Listen("tcp", cfg.Admin); err != nil {
-		return nil, err
+	if err == nil {
+		err = p.open(cfg.Admin, admin.Below(cfg.PathPrefix(), &p.handler), secure)
 	}
+	// An orchestrator would kill a node whose liveness probe gets no answer.
+	if err = errors.Join(err, p.open(cfg.Metrics, &p.handler, nil)); err != nil { // the start reports it again, and fails
+		p.o.Logger.Warn("cannot open the admin port or the metrics port", "error", err)
+	}
+}
+
+func (p *waitingPort) open(address string, h http.Handler, secure *tls.Config) error {
+	if address == "" {
+		return nil
+	}
+	l, err := p.o.host().Listen("tcp", address)
+	if err == nil {
+		p.stops = append(p.stops, p.serve(l, h, secure))
+	}
+	return err
+}
+
+// serve serves a listener until stop is called.
+func (p *waitingPort) serve(l net.Listener, h http.Handler, secure *tls.Config) (stop func()) {
 	open := new(listener.Count)
-	p.server = &http.Server{
-		Handler: admin.Below(cfg.PathPrefix(), &p.handler), ConnState: open.Note,
+	server := &http.Server{
+		Handler: h, ConnState: open.Note,
 		ReadHeaderTimeout: httpHeaderTimeout, ReadTimeout: httpReadTimeout, IdleTimeout: httpIdleTimeout,
 		ErrorLog: log.New(httpErrorLog{p.o.Logger}, "", 0),
 	}
@@ -67,13 +71,22 @@ func (p *waitingPort) listen() (l net.Listener, err error) {
 	if secure != nil {
 		l = tls.NewListener(l, secure)
 	}
-	return l, nil
+	var serving sync.WaitGroup
+	serving.Go(func() {
+		defer panics.Recover(p.o.Logger, panics.Request, nil)
+		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+			p.o.Logger.Warn("cannot serve a port", "error", err)
+		}
+	})
+	return func() {
+		_ = server.Close() // nothing depends on the result
+		serving.Wait()
+	}
 }
 
-// close frees the admin port for the node.
+// close frees the ports for the node.
 func (p *waitingPort) close() {
-	if p.server != nil {
-		_ = p.server.Close() // nothing depends on the result
+	for _, stop := range p.stops {
+		stop()
 	}
-	p.serving.Wait()
 }

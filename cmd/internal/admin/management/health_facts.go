@@ -87,6 +87,9 @@ func (h *Health) facts() *health.Facts {
 	f.BackupAge = h.o.Backup.Age()
 	f.BackupWasContinuous = h.o.Backup.Continuous()
 	f.AutoBackup = h.o.AutoBackup.Facts()
+	if h.o.Unapplied != nil {
+		f.Unapplied = h.o.Unapplied()
+	}
 	for _, g := range h.o.Groups.All() {
 		h.o.Groups.TryView(g, func(m *core.Machine) {
 			f.Work[g] = m.Work()

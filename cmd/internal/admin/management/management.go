@@ -107,6 +107,8 @@ type Options struct {
 		Continuous() bool
 	}
 	AutoBackup interface{ Facts() api.BackupStatus }
+	// Unapplied returns the declared settings that are not in force. It may be nil.
+	Unapplied  func() []api.Problem
 	Logins     interface{ Attempts() []api.LoginAttempts }
 	Link       Link
 	Encryption Encryption

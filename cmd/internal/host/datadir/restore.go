@@ -45,6 +45,18 @@ func OpenToRestore(fs vfs.FS, path string, by Program) (*Dir, error) {
 	return d, nil
 }
 
+// RemoveUnfinishedRestore empties a directory in which a restore has not finished, and leaves any other alone.
+func RemoveUnfinishedRestore(fs vfs.FS, path string, by Program) error {
+	d := newDir(fs, path, by)
+	if has, _ := d.Has(restoringFile); !has { // Open reports an unusable directory
+		return nil
+	}
+	if err := d.lockDir(); err != nil {
+		return err
+	}
+	return errors.Join(d.UndoRestore(), d.Close())
+}
+
 // keptNames may exist in a directory that counts as empty.
 var keptNames = []string{lockFile, SocketFile, "lost+found"}
 

@@ -219,6 +219,12 @@ var states = append(placementStates, []state{
 	})}},
 	{"cpu-starved", "for 450ms at a time", changes{func(f *Facts) { f.DiskSpeed.Scheduling = nodespeed.Part{Millis: 450, Slow: true} }}},
 	{"network-slow", "now by 300ms", changes{func(f *Facts) { f.DiskSpeed.Network = nodespeed.Part{Millis: 300, Slow: true} }}},
+	{"settings-not-in-force", "A command", changes{func(f *Facts) {
+		f.Unapplied = []api.Problem{{
+			ID: api.ProblemSettingsNotInForce, Severity: api.Warning, About: "failover",
+			What: "The setting failover is not in force", Why: "A command has changed it since.", Remedy: "Change the setting.",
+		}}
+	}}},
 	{"standby-slow", "now wait for 400ms", changes{func(f *Facts) { f.DiskSpeed.Standby = nodespeed.Part{Millis: 400, Slow: true} }}},
 	{"disk-slow", "now take 800ms", changes{func(f *Facts) {
 		f.DiskSpeed.Slow = true

@@ -58,6 +58,7 @@ type Facts struct {
 	BackupAge    *float64          // in seconds; nil if no backup is known
 	BackupAgeMax time.Duration     // 0 for no limit
 	AutoBackup   api.BackupStatus  // zero if automatic backups are off
+	Unapplied    []api.Problem     // the declared settings that are not in force
 	Work         map[uint64]core.Work
 	Loops        []core.Loop
 	Paused       []core.PausedQueue

@@ -134,6 +134,7 @@ var kinds = map[string]kind{
 	api.ProblemConfirmsBlocked:    {delay: settle, relayed: true, explains: unconfirmed},
 	api.ProblemStandbyUnfit:       {delay: 10 * time.Second},
 	api.ProblemSidecarStranded:    {delay: 10 * time.Second, relayed: true, acceptable: true},
+	api.ProblemSettingsNotInForce: {delay: 10 * time.Second, acceptable: true},
 	api.ProblemBackupEnded:        {delay: 10 * time.Second, acceptable: true},
 	api.ProblemAsyncVhosts:        {common: true, relayed: true, acceptable: true},
 	api.ProblemConfirmsDegraded:   {delay: settle, relayed: true, explains: unconfirmed},

@@ -60,6 +60,12 @@ func (p *plan) withoutSecrets() *api.BackupPlan {
 	return &shown
 }
 
+// Plan returns the stored plan, and reports whether backups run by it.
+func (s *Service) Plan() (api.BackupPlan, bool) {
+	p := load[plan](s.o.Groups, PlanParameter)
+	return p.BackupPlan, p.Revision != "" && !p.Paused
+}
+
 // Secrets returns the stored S3 keys, so that a support bundle can remove them from errors.
 func (s *Service) Secrets() []string {
 	keys := s.view.Load().plan.S3

@@ -67,6 +67,7 @@ func openBucket(ctx context.Context, where string, o PlaceOptions) (Place, error
 	if err != nil {
 		return nil, err
 	}
+	context.AfterFunc(ctx, transport.CloseIdleConnections)
 	client, err := minio.New(endpoint.Host, &minio.Options{
 		Transport:  stallGuard{transport, o.StallTimeout, o.Logger},
 		Creds:      who,

@@ -14,6 +14,8 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -59,6 +61,24 @@ func Accept(ctx context.Context, port *Port, log *slog.Logger, waiting func(reas
 	}
 	cfg.Cluster = ""
 	return &api.Cluster{ID: k.StandbyID(), Groups: k.now.Load().Groups}, nil
+}
+
+// AcceptAlone redeems an invitation for a new standby whose only first member is this node. The node must be empty.
+func AcceptAlone(ctx context.Context, host platform.Host, dir *datadir.Dir, cfg config.Config, text string, log *slog.Logger) error {
+	k, err := Open(dir)
+	if err != nil {
+		return err
+	}
+	v, err := parseInvitation(text)
+	if err != nil {
+		return err
+	}
+	cfg.Cluster = alone(&cfg)
+	port := NewPort(host, k, &cfg)
+	defer port.Close()
+	ctx, cancel := context.WithTimeout(ctx, 4*callTimeout) // the primary may have changed since
+	defer cancel()
+	return redeemAt(ctx, port, v, log, func(string) {})
 }
 
 // alone returns the value of --cluster reduced to this node.
@@ -145,7 +165,7 @@ func ask(ctx context.Context, port *Port, v invitation, q redemption) (w welcome
 		if err == nil || errors.As(err, new(refusal)) {
 			return w, err
 		}
-		if errors.Is(err, errUnpinned) {
+		if errors.Is(err, ErrUnpinned) {
 			foreign++
 		}
 		reasons = append(reasons, address+": "+err.Error())

@@ -65,7 +65,7 @@ func newClient(host platform.Host, secure *tls.Config) *http.Client {
 }
 
 // call posts a request to a link port. The error is a refusal if the request is rejected
-// permanently, errUnpinned if the server's key is unknown, and otherwise temporary.
+// permanently, ErrUnpinned if the server's key is unknown, and otherwise temporary.
 func call(ctx context.Context, c *http.Client, address, path string, request, answer any) error {
 	return post(ctx, c, address, path, request, func(body io.Reader) error { return wire.ReadJSON(body, answer) })
 }

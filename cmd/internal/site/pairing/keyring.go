@@ -50,6 +50,8 @@ type Keyring struct {
 	mu   sync.Mutex // serializes writes
 	now  atomic.Pointer[stored]
 	cert atomic.Pointer[tls.Certificate] // nil until the node has a key
+
+	secret *Secret // nil without the setting sites
 }
 
 // Open reads the keyring of a data directory. It creates nothing.
@@ -176,8 +178,8 @@ func peerKey(c *tls.ConnectionState) string {
 	return digest(c.PeerCertificates[0].RawSubjectPublicKeyInfo)
 }
 
-// errUnpinned means that the server has presented a key that this node does not trust.
-var errUnpinned = errors.New("its key is not pinned: it does not belong to the paired cluster")
+// ErrUnpinned means that the server has presented a key that this node does not trust.
+var ErrUnpinned = errors.New("its key is not pinned: it does not belong to the paired cluster")
 
 // ClientTLS returns the configuration for connections to a link port of either site.
 func (k *Keyring) ClientTLS() *tls.Config { return k.clientTLS(k.trusts) }
@@ -190,7 +192,7 @@ func (k *Keyring) clientTLS(trusts func(key string) bool) *tls.Config {
 		InsecureSkipVerify:   true, // there is no CA: the key is checked below
 		VerifyConnection: func(c tls.ConnectionState) error {
 			if !trusts(peerKey(&c)) {
-				return errUnpinned
+				return ErrUnpinned
 			}
 			return nil
 		},
@@ -202,7 +204,7 @@ func (k *Keyring) clientTLS(trusts func(key string) bool) *tls.Config {
 func (k *Keyring) serverTLS() *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
-		GetCertificate:         func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return k.cert.Load(), nil },
+		GetCertificate:         k.certificateFor,
 		ClientAuth:             tls.RequireAnyClientCert,
 		SessionTicketsDisabled: true,
 	}

@@ -55,7 +55,7 @@ func (k *Keyring) ShareTLS(configured *tls.Config) *tls.Config {
 	c := configured.Clone()
 	c.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		switch {
-		case hello.ServerName == serverName && k.hasKey():
+		case (hello.ServerName == serverName || hello.ServerName == secretName) && k.hasKey():
 			return k.serverTLS(), nil
 		case configured.GetConfigForClient != nil:
 			return configured.GetConfigForClient(hello)
@@ -75,7 +75,8 @@ func (p *Port) open() (address string, err error) {
 	host, port := p.listenAddress()
 	named := p.advertisedHost(host)
 	if named == "" && p.cfg.LinkAdvertise == "" {
-		return "", fmt.Errorf("--peer %s names no host at which the other site can reach this node: set --link-advertise HOST:PORT", p.cfg.Peer)
+		return "", fmt.Errorf("--peer %s names no host at which the other site can reach this node: set --link-advertise HOST:PORT",
+			p.cfg.Peer)
 	}
 	if !p.covers(host) {
 		if p.own, err = p.host.Listen("tcp", net.JoinHostPort(host, port)); err != nil {
@@ -85,6 +86,12 @@ func (p *Port) open() (address string, err error) {
 	}
 	p.address = cmp.Or(p.cfg.LinkAdvertise, net.JoinHostPort(named, port))
 	return p.address, nil
+}
+
+// Listen opens the port of a node that has not started, and returns its listener.
+func (p *Port) Listen() (net.Listener, error) {
+	_, err := p.open()
+	return p.Listener(), err
 }
 
 // listenAddress returns the address in --link. It defaults to the host of --peer, and that flag's

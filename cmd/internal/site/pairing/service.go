@@ -57,6 +57,8 @@ type Options struct {
 	AddMember func(ctx context.Context, id uint64, address string) error
 	// Report returns this node's part of a support bundle.
 	Report func(ctx context.Context, profileSeconds uint64) api.SupportReport
+	// Sites answers the callers that know the sites' secret.
+	Sites http.HandlerFunc
 	// Serve serves a listener with TLS.
 	Serve func(net.Listener, http.Handler, *tls.Config) *http.Server
 }
@@ -89,6 +91,8 @@ func (s *Service) Pair() (api.Pair, bool) { return s.keys.Pair(), s.keys.hasKey(
 func (s *Service) Guard(link http.Handler) http.Handler {
 	routes := func(w http.ResponseWriter, r *http.Request) {
 		switch {
+		case s.keys.secret.IsProvedBy(r):
+			s.o.Sites(w, r)
 		case r.URL.Path == pathRedeem:
 			s.redeem(w, r)
 		case !s.Trusted(r):
@@ -103,7 +107,7 @@ func (s *Service) Guard(link http.Handler) http.Handler {
 	}
 	s.handler = http.HandlerFunc(routes)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if s.keys.hasKey() && r.TLS != nil && r.TLS.ServerName == serverName {
+		if s.keys.hasKey() && r.TLS != nil && (r.TLS.ServerName == serverName || r.TLS.ServerName == secretName) {
 			routes(w, r)
 		} else {
 			link.ServeHTTP(w, r)

@@ -165,3 +165,14 @@ func (r *record) write(dir *datadir.Dir) error {
 	}
 	return dir.Replace(recordFile, append(b, '\n'))
 }
+
+// HasPlan reports whether a node has ever accepted a rejoin. Its directory may be empty in the middle of one.
+func HasPlan(dir *datadir.Dir) (bool, error) { return dir.Has(recordFile) }
+
+// ForgetPlan removes the record of a node's last rejoin, before its data is given up.
+func ForgetPlan(dir *datadir.Dir) error {
+	if has, err := HasPlan(dir); !has {
+		return err
+	}
+	return dir.Remove(recordFile)
+}

@@ -64,6 +64,31 @@ func (s *Site) RemoveStandby(ctx context.Context, force bool) (reader string, er
 	return EveryStandby, nil
 }
 
+// ReplaceStandby is RemoveStandby for another site whose nodes are all empty, and that is about to be invited again. It
+// leaves automatic failover on, unless confirms still wait under it and mayDisable is set. reader is "" if a third site stays.
+func (s *Site) ReplaceStandby(ctx context.Context, mayDisable bool) (reader string, err error) {
+	if err := errors.Join(s.groups.ReadOnly(), s.failover.Dismiss(ctx)); err != nil {
+		return "", err
+	}
+	if err := s.o.Pairing.Revoke(ctx); err != nil || !s.awaitDisconnection(ctx, stopNoticeTime) {
+		return "", err
+	}
+	if s.groups.Link(groups.System).Guard.Holds() {
+		if !mayDisable {
+			return "", errors.New("its confirms still wait for the former standby: run understudy standby unpair there")
+		}
+		if err := s.failover.Disable(ctx, false); err != nil {
+			return "", err
+		}
+	}
+	if s.groups.Link(groups.System).Guard.On() { // automatic failover chooses its standby itself
+		return EveryStandby, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
+	defer cancel()
+	return EveryStandby, s.releaseConfirms(ctx)
+}
+
 // lostPrimary returns the former primary, if it is one of three or more sites and is not known to be fenced, or else "".
 func (s *Site) lostPrimary() string {
 	sites := s.roster.Read()

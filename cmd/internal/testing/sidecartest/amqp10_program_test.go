@@ -31,7 +31,8 @@ type program10 struct {
 	narrow     *session10 // has a small window, and one link at most
 	queues     []string
 	hasStream  bool
-	large      bool
+	large      bool // some messages take many frames
+	huge       bool // some take several entries of the log
 	browses    bool
 	keeps      bool // some links outlive their connection
 	transcript []string
@@ -47,6 +48,7 @@ func (s *site) play10(address string, seed uint64, around func(move int, write f
 	s.Logf("-seed %d", seed)
 	p.queues = []string{"plain", pick(p.r, "short", "limited")}
 	p.large = p.oneIn(6)
+	p.huge = p.large && seed%4 != 0
 	p.keeps = p.oneIn(3)
 	p.prepare(address, seed%3 == 0)
 	defer p.c.Close()
@@ -214,7 +216,7 @@ func filter(name string, value any) amqp10.Pair {
 
 func (p *program10) attachReceiver() {
 	s, queue := p.wide, p.anyQueue()
-	if len(p.narrow.links) == 0 && p.oneIn(3) {
+	if len(p.narrow.links) == 0 && p.oneIn(3) && !p.huge { // a megabyte behind a closed window delays a sidecar's other links
 		s = p.narrow
 	}
 	source := &wire.Source{Address: encodedText("/queues/" + queue)}
@@ -242,7 +244,7 @@ func (p *program10) attachReceiver() {
 	case p.keeps && p.oneIn(2):
 		source.Timeout = 60
 	}
-	if s == p.narrow && p.large { // at its close, a node drops a presettled message that is half sent, and a sidecar requeues it
+	if s == p.narrow { // at a detach, a node drops a presettled message that waits for the window, and a sidecar requeues it
 		x.SenderSettleMode = 0
 	}
 	x.ReceiverSettleMode = pick[uint8](p.r, 0, 0, 1)
@@ -274,7 +276,11 @@ func (p *program10) publish(l *link10) {
 	m = amqp10.AppendSection(m, amqp10.SectionApplicationProperties, amqp10.Map{{Key: "odd", Value: p.count%2 == 1}})
 	body := fmt.Append(nil, "message ", p.count)
 	if p.large && p.oneIn(3) {
-		body = bytes.Repeat(body, pick(p.r, 20_000, 60_000, 130_000))
+		times := pick(p.r, 20_000, 60_000, 130_000)
+		if !p.huge {
+			times /= 10
+		}
+		body = bytes.Repeat(body, times)
 	}
 	if p.oneIn(4) {
 		m = amqp10.AppendSection(m, amqp10.SectionValue, string(body))

@@ -2,10 +2,13 @@ package driver
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
 	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // This file has the changes of the failover state that other commands make, also on a stopped node
@@ -39,6 +42,30 @@ func (d *Driver) MarkClaim(ctx context.Context) error {
 			st.Settings.Revision++
 			s.Claim(st)
 		}
+	})
+}
+
+// ClaimFromHosts makes a restored cluster claim the witness's record, if that is missing or names one of some client
+// addresses whose nodes are known to be empty. Any other record may belong to a deployment that still runs, of which this
+// one is a copy. It waits for the witness's answer.
+func (d *Driver) ClaimFromHosts(ctx context.Context, empty []string) error {
+	if err := d.Open(); err != nil || d.witness == nil {
+		return err
+	}
+	seen := d.sight(ctx)
+	for ; !seen.Answered; seen = d.sight(ctx) {
+		d.o.Logger.Warn("the restore waits for the witness", "witness", d.o.Witness.URL)
+		if !task.Sleep(ctx, claimTimeout) {
+			return ctx.Err()
+		}
+	}
+	isEmpty := func(host string) bool { return slices.Contains(empty, host) }
+	if seen.Record.Seq > 0 && !slices.ContainsFunc(strings.Split(seen.Record.Hosts, ","), isEmpty) {
+		return nil
+	}
+	return d.mark(ctx, func(s *failover.Site, st *failover.State) {
+		st.Settings.Revision++
+		s.Claim(st)
 	})
 }
 

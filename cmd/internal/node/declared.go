@@ -1,0 +1,109 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/site/declared"
+	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
+)
+
+// This file starts a node in the role that start_declared.go has found, and applies the declared protection.
+
+// aloneFile marks a node that has begun its site's cluster by itself. With the setting cluster as its first membership, it
+// would wait for the nodes that wait to join it.
+const aloneFile = "began-alone"
+
+// errRoleLost ends an attempt to start whose role no longer fits.
+var errRoleLost = errors.New("the node has to ask the sites again")
+
+func (o *Options) sitesSecret() (*pairing.Secret, error) {
+	text, err := o.Config.SitesSecret()
+	if err != nil {
+		return nil, err
+	}
+	return pairing.NewSecret(text)
+}
+
+// takeRole is findPlace for the setting sites.
+func (n *Node) takeRole() error {
+	c, known := &n.cfg, n.dir.Identity()
+	alone, err := n.dir.Has(aloneFile)
+	c.Join = ""
+	switch role := n.o.role; {
+	case c.LinkSeed != 0: // a rejoin has replaced the settings
+	case n.dir.Fresh() && role.Action == declared.Join:
+		c.Join = "https://" + strings.Join(role.Addresses, ",https://")
+		n.becomeJoiner()
+	case known.Joined, known.JoinedBefore:
+		if known.NodeID%successorIncrement == c.NodeID%successorIncrement {
+			n.takeID(known.NodeID)
+		}
+		n.unattended = known.Joined
+		c.Cluster = ""
+	case alone, n.dir.Fresh():
+		c.Cluster = fmt.Sprintf("%d=%s", c.NodeID, c.Peer)
+		if role.Action == declared.Follow {
+			c.LinkSeed = c.NodeID
+		}
+	}
+	n.o.Config = *c
+	return err
+}
+
+// requireRole keeps a node from founding a cluster unless all sites have just answered that they are empty.
+func (n *Node) requireRole() error {
+	if n.cfg.Sites != "" && n.founding && n.o.role.Action != declared.Found {
+		return errRoleLost
+	}
+	return nil
+}
+
+// takeSitesSecret makes the link port answer the nodes of the declared sites.
+func (n *Node) takeSitesSecret() (err error) {
+	if n.cfg.Sites == "" {
+		return nil
+	}
+	if n.secret, err = n.o.sitesSecret(); err != nil {
+		return err
+	}
+	n.keys.UseSecret(n.secret)
+	return n.keys.EnsureKey()
+}
+
+func (n *Node) openDeclared() error {
+	n.declared = declared.New(declared.Options{
+		Config:    &n.cfg,
+		Logger:    n.log,
+		Groups:    n.groups,
+		Site:      n.site,
+		Pairing:   n.pairing,
+		Backups:   n.backups,
+		Audit:     n.audit.Keep,
+		Node:      n,
+		Cluster:   n.management,
+		AddMember: n.management.Placement.AddMember,
+		Forget:    n.management.Health.Forget,
+	})
+	return nil
+}
+
+// The Service is opened after the parts that call it.
+
+func (n *Node) serveSites(w http.ResponseWriter, r *http.Request) { n.declared.ServeHTTP(w, r) }
+
+func (n *Node) unappliedSettings() []api.Problem {
+	if n.declared == nil {
+		return nil
+	}
+	return n.declared.Problems()
+}
+
+// restoreAsDeclared prepares a restored cluster to take the place of the lost one, whose nodes had the client addresses.
+func (n *Node) restoreAsDeclared(ctx context.Context, clients []string) error {
+	return errors.Join(declared.Forget(ctx, n.groups), n.site.Failover().ClaimFromHosts(ctx, clients))
+}

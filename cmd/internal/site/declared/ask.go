@@ -1,0 +1,110 @@
+package declared
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"sync"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/link/wire"
+)
+
+// The routes for nodes that know the sites' secret. A running node also has those with which a node joins.
+const (
+	pathState  = "/link/v1/sites/state"
+	pathInvite = "/link/v1/sites/invite"
+)
+
+const (
+	askTimeout    = 3 * time.Second
+	inviteTimeout = time.Minute
+)
+
+// Asker calls the nodes of the setting sites.
+type Asker struct {
+	cfg *config.Config
+	web *http.Client
+	log *slog.Logger
+}
+
+// NewAsker returns an Asker, which must be closed.
+func NewAsker(host platform.Host, cfg *config.Config, secret *pairing.Secret, log *slog.Logger) *Asker {
+	return &Asker{cfg: cfg, web: secret.Client(host), log: log}
+}
+
+// Close closes its connections.
+func (a *Asker) Close() { a.web.CloseIdleConnections() }
+
+// Identity returns the part of a node's State that its settings give.
+func Identity(cfg *config.Config, client string) State {
+	sites, _ := cfg.DeclaredSites() // the settings were validated
+	return State{Site: cfg.SiteName, Founder: sites[0].Name, Node: cfg.NodeID, Client: client}
+}
+
+// Survey asks all listed nodes at once.
+func (a *Asker) Survey(ctx context.Context, self State) *Survey {
+	s := &Survey{Self: self, First: a.cfg.NodeID == a.cfg.FirstMember()}
+	sites, _ := a.cfg.DeclaredSites() // the settings were validated
+	for _, site := range sites {
+		for _, address := range site.Addresses {
+			s.Answers = append(s.Answers, Answer{Address: address, Listed: site.Name, Err: errors.New("no answer")})
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	var calls sync.WaitGroup
+	for i := range s.Answers {
+		x := &s.Answers[i]
+		calls.Go(func() {
+			defer panics.Recover(a.log, panics.Link, nil)
+			var state State
+			if x.Err = a.call(ctx, http.MethodGet, x.Address, pathState, &state); x.Err == nil {
+				x.State = state
+			}
+		})
+	}
+	calls.Wait()
+	return s
+}
+
+// Invitation asks a node of the primary for an invitation that replaces this site's former cluster.
+func (a *Asker) Invitation(ctx context.Context, address string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, inviteTimeout)
+	defer cancel()
+	var answer api.Invitation
+	if err := a.call(ctx, http.MethodPost, address, pathInvite+"?site="+url.QueryEscape(a.cfg.SiteName), &answer); err != nil {
+		return "", fmt.Errorf("the primary's node at %s gives no invitation: %w", address, err)
+	}
+	return answer.Invitation, nil
+}
+
+func (a *Asker) call(ctx context.Context, method, address, path string, answer any) error {
+	r, err := http.NewRequestWithContext(ctx, method, "https://"+address+path, http.NoBody)
+	if err != nil {
+		return err
+	}
+	response, err := a.web.Do(r)
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		if errors.Is(err, pairing.ErrUnpinned) {
+			return errors.New("it has another secret, or lacks the setting sites")
+		}
+		return failed.Err // the wrapping error only adds the URL
+	}
+	defer response.Body.Close()
+	if response.StatusCode == http.StatusOK {
+		return wire.ReadJSON(response.Body, answer)
+	}
+	why := api.Error{Reason: response.Status}
+	_ = wire.ReadJSON(io.LimitReader(response.Body, 4096), &why) // the status is enough otherwise
+	return errors.New(why.Reason)
+}

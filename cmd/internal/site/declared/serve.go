@@ -1,0 +1,118 @@
+package declared
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
+	"github.com/understudy-mq/understudy/link/wire"
+)
+
+// This file answers the nodes that know the sites' secret.
+
+// WaitingHandler answers for a node that has not started.
+func WaitingHandler(secret *pairing.Secret, self State) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if secret.IsProvedBy(r) && r.URL.Path == pathState {
+			reply(w, self, nil)
+		} else {
+			reply(w, nil, errors.New("the node has not started"))
+		}
+	})
+}
+
+func reply(w http.ResponseWriter, answer any, err error) {
+	if err != nil {
+		wire.WriteJSON(w, http.StatusServiceUnavailable, api.Error{Reason: err.Error()})
+		return
+	}
+	wire.WriteJSON(w, http.StatusOK, answer)
+}
+
+// ServeHTTP answers for a running node. The link port has checked the secret. The routes with which a node joins are
+// those of the admin API, so that one procedure serves both ports.
+func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	switch r.Method + " " + r.URL.Path {
+	case "GET " + pathState:
+		reply(w, s.state(), nil)
+	case "POST " + pathInvite:
+		invitation, err := s.invite(r)
+		reply(w, invitation, err)
+	case "GET /api/cluster":
+		reply(w, s.o.Cluster.Cluster(), nil)
+	case "GET /api/link/pair":
+		pair, _ := s.o.Pairing.Pair()
+		reply(w, pair, nil)
+	case "POST /api/cluster/members":
+		var m api.NewMember
+		err := wire.ReadJSON(r.Body, &m)
+		if err == nil {
+			err = s.o.AddMember(r.Context(), by, m)
+		}
+		reply(w, m, err)
+	default:
+		http.NotFound(w, r)
+	}
+}
+
+func (s *Service) state() State {
+	x := Identity(s.o.Config, s.o.Node.ClientAddress())
+	system := s.o.Groups.Status(groups.System)
+	x.HasData = true
+	x.Cluster = s.o.Node.ClusterID()
+	x.Leader = system.Leader != 0
+	x.Voters = len(system.Voters)
+	x.Fenced = s.o.Site.Superseded()
+	x.Serves = s.serves() == nil
+	return x
+}
+
+// serves returns nil if this node serves clients as a member of the active primary.
+func (s *Service) serves() error {
+	if s.o.Site.RefusesAll() || s.o.Site.TurnsAway() {
+		return errors.New("its cluster is not the active primary")
+	}
+	return errors.Join(s.o.Groups.ReadOnly(), s.o.Node.Ready())
+}
+
+// invite makes room for a new standby at the other site, all of whose nodes are empty, and invites it.
+func (s *Service) invite(r *http.Request) (none api.Invitation, err error) {
+	ctx, site := r.Context(), r.URL.Query().Get("site")
+	sites, _ := s.o.Config.DeclaredSites() // the settings were validated
+	if site == s.o.Config.SiteName || !slices.ContainsFunc(sites, func(x config.Site) bool { return x.Name == site }) {
+		return none, errors.New("its setting sites does not have the caller's site as the other one")
+	}
+	if err := s.serves(); err != nil {
+		return none, err
+	}
+	if err := s.removeFormer(ctx); err != nil {
+		return none, err
+	}
+	s.o.Audit(audit.Event{Event: "invitation", By: by, Peer: r.RemoteAddr, Text: "the empty site " + site})
+	return s.o.Pairing.Invite(ctx, api.NewInvitation{})
+}
+
+// removeFormer ends all waits for the other site's former cluster. Confirms, and the next promotion, would otherwise
+// depend on a standby that never returns.
+func (s *Service) removeFormer(ctx context.Context) error {
+	automatic := s.o.Config.Failover == config.FailoverAutomatic
+	if automatic { // first, because the removal may turn failover off
+		if err := record(ctx, s.o.Groups, failoverName, ""); err != nil {
+			return err
+		}
+	}
+	reader, err := s.o.Site.ReplaceStandby(ctx, automatic)
+	if err == nil && reader != "" {
+		err = s.o.Forget(ctx, reader)
+	}
+	if errors.As(err, new(api.NotFound)) { // no node has retained any log
+		return nil
+	}
+	return err
+}

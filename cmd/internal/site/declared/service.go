@@ -1,0 +1,217 @@
+package declared
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
+	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
+	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/task"
+)
+
+const (
+	// by is the author of the settings' changes in the audit log.
+	by = "(settings)"
+	// recordPrefix begins the names of the parameters with the applied values' digests. Its zero byte hides them.
+	recordPrefix = "\x00declared/"
+
+	stepInterval  = time.Second
+	idleInterval  = 10 * time.Second
+	commitTimeout = 10 * time.Second
+)
+
+// Options connect a Service to its node.
+type Options struct {
+	Config  *config.Config
+	Logger  *slog.Logger
+	Groups  *groups.Set
+	Site    *standby.Site
+	Pairing *pairing.Service
+	Backups *autobackup.Service
+	Audit   func(audit.Event)
+	Node    interface {
+		Ready() error
+		ClusterID() string
+		ClientAddress() string
+	}
+
+	// These are the implementations of the admin API.
+	Cluster interface {
+		Cluster() api.Cluster
+		SetGlobalParameter(ctx context.Context, by, name string, value json.RawMessage) error
+	}
+	AddMember func(ctx context.Context, by string, m api.NewMember) error
+	Forget    func(ctx context.Context, reader string) error
+}
+
+// Service applies a running node's settings while it leads the primary, and answers empty nodes.
+type Service struct {
+	o        Options
+	findings atomic.Pointer[[]api.Problem]
+}
+
+// wantedMethod returns the digests of a node's settings, by name.
+var wantedMethod = peer.Method[peer.None, map[string]string]{Name: "declared"}
+
+// New returns a Service, and registers its handler for the other nodes.
+func New(o Options) *Service {
+	s := &Service{o: o}
+	s.findings.Store(new([]api.Problem))
+	wantedMethod.Serve(o.Groups.Peers(), func(peer.None) map[string]string {
+		digests := map[string]string{}
+		for _, x := range s.settings() {
+			digests[x.name] = x.digest()
+		}
+		return digests
+	})
+	return s
+}
+
+// setting is one part of the declared protection.
+type setting struct {
+	name    string
+	value   any   // nil unless it is declared
+	invalid error // why the value cannot be read
+	holds   func() bool
+	apply   func(context.Context) error
+	command string // has the same effect
+}
+
+func (x *setting) digest() string {
+	if x.value == nil {
+		return ""
+	}
+	text, _ := json.Marshal(x.value) // the values have nothing that can fail
+	return fmt.Sprintf("%x", sha256.Sum256(text))
+}
+
+func parameter(set *groups.Set, name string) (text string) {
+	set.View(groups.System, func(m *core.Machine) { text = m.Parameter("", name) })
+	return text
+}
+
+// record stores the digest of an applied value, or removes it if digest is empty.
+func record(ctx context.Context, set *groups.Set, name, digest string) error {
+	stored := func() bool { return parameter(set, recordPrefix+name) == digest }
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	if _, err := set.CatchUp(ctx, groups.System); err != nil || stored() {
+		return err
+	}
+	return set.Commit(ctx, groups.System, entry.Append(nil, &entry.Parameter{Name: recordPrefix + name, Value: digest}), stored)
+}
+
+// Forget makes a restored cluster apply all settings again, because a restore turns failover and backups off.
+func Forget(ctx context.Context, set *groups.Set) error {
+	return errors.Join(record(ctx, set, modeName, ""), record(ctx, set, failoverName, ""), record(ctx, set, backupName, ""))
+}
+
+// Task returns the task that applies the settings.
+func (s *Service) Task() task.Task {
+	return task.Task{Name: "declared protection", Interval: stepInterval, On: s.o.Groups.Changes(), Step: s.step}
+}
+
+// Problems returns the settings that are not in force. Only a leader has any.
+func (s *Service) Problems() []api.Problem { return *s.findings.Load() }
+
+func (s *Service) step(ctx context.Context) error {
+	var found []api.Problem
+	defer s.findings.Store(&found)
+	if !s.o.Groups.Leads(groups.System) {
+		return nil
+	}
+	declares := s.o.Config.Sites != ""
+	if declares {
+		found = s.checkSites()
+	}
+	for _, x := range s.settings() {
+		declares = declares || x.value != nil || x.invalid != nil
+		if s.serves() != nil {
+			continue
+		}
+		if why, remedy := s.reconcile(ctx, &x); why != "" {
+			found = append(found, notInForce(x.name, why, remedy))
+		}
+	}
+	switch {
+	case len(found) > 0, declares && s.serves() != nil && !s.o.Groups.IsStandby():
+		return task.Again
+	case declares: // a file of the settings can change
+		return task.After(idleInterval)
+	}
+	return nil
+}
+
+func notInForce(name, why, remedy string) api.Problem {
+	return api.Problem{
+		ID: api.ProblemSettingsNotInForce, Severity: api.Warning, About: name,
+		What: "The setting " + name + " is not in force", Why: why, Remedy: remedy,
+	}
+}
+
+// reconcile applies a setting whose value has changed, and returns why it is not in force, or "".
+func (s *Service) reconcile(ctx context.Context, x *setting) (why, remedy string) {
+	const retries = "Remove the cause. The primary keeps trying."
+	wanted := x.digest()
+	switch applied := parameter(s.o.Groups, recordPrefix+x.name); {
+	case x.invalid != nil:
+		return x.invalid.Error() + ".", retries
+	case wanted == applied && (wanted == "" || x.holds()):
+		return "", ""
+	case wanted == applied: // applying it again would undo an operator's command, possibly in an emergency
+		return "A command has changed it since.", "To return to it, run: " + x.command + ". Otherwise change the setting."
+	}
+	// During a rolling restart, each change of the leader would otherwise switch between the old value and the new.
+	digests, _ := wantedMethod.CallAll(ctx, s.o.Groups.Peers(), s.o.Groups.Members(), peer.None{})
+	for _, node := range slices.Sorted(maps.Keys(digests)) {
+		if digests[node][x.name] != wanted {
+			return fmt.Sprintf("Node %d has another value.", node), "Give all nodes the same settings, and restart them one at a time."
+		}
+	}
+	var err error
+	if wanted != "" && !x.holds() {
+		if err = x.apply(ctx); err == nil {
+			s.o.Logger.Info("applied a setting", "setting", x.name)
+		}
+	}
+	if err = cmp.Or(err, ctx.Err()); err == nil {
+		err = record(ctx, s.o.Groups, x.name, wanted)
+	}
+	if err != nil {
+		return "It cannot be applied: " + err.Error() + ".", retries
+	}
+	return "", ""
+}
+
+// checkSites reports the nodes and the site that have never arrived. No other check misses them.
+func (s *Service) checkSites() (found []api.Problem) {
+	const remedy = "Start the missing nodes. Each one that waits gives the reason in its log, and at /health/ready."
+	listed, _ := s.o.Config.Members() // the settings were validated
+	members, voters := len(s.o.Groups.Members()), len(s.o.Groups.Status(groups.System).Voters)
+	if members < len(listed) || voters < min(len(listed), 3) {
+		why := fmt.Sprintf("It lists %d nodes, but the cluster has %d, of which %d vote.", len(listed), members, voters)
+		found = append(found, notInForce("cluster", why, remedy))
+	}
+	sites, _ := s.o.Config.DeclaredSites()
+	if len(sites) > 1 && s.serves() == nil && len(s.o.Pairing.Keyring().Sources()) == 0 && len(s.o.Site.StandbyPositions()) == 0 {
+		found = append(found, notInForce("sites", "The other site is not this cluster's standby.", remedy))
+	}
+	return found
+}
