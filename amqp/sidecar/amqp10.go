@@ -104,9 +104,11 @@ func (x *frontEnd) run(d *dialog) {
 	c.hasFrontEnd = true
 	c.mu.Unlock()
 	_ = c.app.SetDeadline(time.Time{}) // the front end's reads report a closed socket
-	nc := &continued{Conn: c.app.Conn, unread: bytes.Clone(c.app.unread()[d.openAt:]), skipped: len(v10.Header)}
+	unread := bytes.Clone(c.app.unread()[d.openAt:])
 	c.app.release()
-	x.conn = endpoint.NewConn(nc, time.Now(), x.options(), v10.New)
+	x.conn = endpoint.NewConn(c.app.Conn, time.Now(), x.options(), func(conn *endpoint.Conn, o *endpoint.Options) endpoint.Protocol {
+		return v10.Continue(conn, o, unread)
+	})
 	x.conn.Serve(func() {})
 }
 
@@ -193,42 +195,6 @@ func (p parting) Closed(why *session.Error) {
 	c.spawn(func() {
 		p.of.conn.Disconnect(c.ctx, endpoint.Disconnection{Why: *why, JobsUntil: time.Now(), ConfirmWait: time.Second})
 	})
-}
-
-// continued is an application's socket after the sidecar has answered the start of its handshake.
-type continued struct {
-	net.Conn
-	unread  []byte
-	skipped int // the bytes of the front end's output that the application has had
-}
-
-func (c *continued) Read(b []byte) (int, error) {
-	if len(c.unread) == 0 {
-		return c.Conn.Read(b)
-	}
-	n := copy(b, c.unread)
-	if c.unread = c.unread[n:]; len(c.unread) == 0 {
-		c.unread = nil
-	}
-	return n, nil
-}
-
-func (c *continued) Write(b []byte) (int, error) {
-	skipped := min(c.skipped, len(b))
-	c.skipped -= skipped
-	if skipped == len(b) {
-		return skipped, nil
-	}
-	n, err := c.Conn.Write(b[skipped:])
-	return skipped + n, err
-}
-
-// CloseWrite ends the stream to the application, or else closes its socket.
-func (c *continued) CloseWrite() error {
-	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
-		return half.CloseWrite()
-	}
-	return c.Close()
 }
 
 // forwardAfter forwards a connection whose handshake the sidecar has begun to answer.
