@@ -59,11 +59,13 @@ func (c *cutter) serve(client net.Conn, to string) {
 func (c *cutter) copy(to, from net.Conn, open *atomic.Bool) {
 	const openOk = "\x00\x0a\x00\x29"
 	b := make([]byte, 32<<10)
+	carried := 0
 	for n, err := from.Read(b); err == nil; n, err = from.Read(b) {
 		passed, cut := n, false
 		if open.Load() {
-			passed, cut = c.decide(n)
+			passed, cut = c.decide(n, carried)
 		}
+		carried += n
 		if _, err := to.Write(b[:passed]); err != nil || cut {
 			break
 		}
@@ -74,11 +76,11 @@ func (c *cutter) copy(to, from net.Conn, open *atomic.Bool) {
 }
 
 // decide returns how many of n bytes pass, and whether a cut follows them. Cuts become rarer, so that tests with
-// much traffic end.
-func (c *cutter) decide(n int) (passed int, cut bool) {
+// much traffic end. They are also rarer for a connection that has carried many bytes, because a delivery starts again after a cut.
+func (c *cutter) decide(n, carried int) (passed int, cut bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.r.IntN(12+c.cuts/25) > 0 {
+	if c.r.IntN((12+c.cuts/25)*(1+carried>>16)) > 0 {
 		return n, false
 	}
 	c.cuts++

@@ -122,6 +122,20 @@ func Paho(t testing.TB) Client {
 	return Python(t, "paho-mqtt-"+version, "paho-mqtt=="+version)
 }
 
+// Proton returns a client that runs Python programs with the version of Qpid Proton that is tested.
+func Proton(t testing.TB) Client {
+	t.Helper()
+	const version = "0.40.0"
+	return Python(t, "proton-"+version, "python-qpid-proton=="+version)
+}
+
+// Rhea returns a client that runs JavaScript programs with the version of rhea that is tested.
+func Rhea(t testing.TB) Client {
+	t.Helper()
+	const version = "3.0.5"
+	return Node(t, "rhea-"+version, "rhea@"+version)
+}
+
 // GoModule returns a temporary copy of a module: path@version, or the path of one in go.mod.
 func GoModule(t testing.TB, module string) string {
 	t.Helper()

@@ -3,6 +3,7 @@ package programs
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -50,12 +51,43 @@ var transcript10 = []string{
 func (c Client) Basics10(t *testing.T, missing ...string) {
 	t.Helper()
 	node := harness.StartNode(t, harness.Options{})
+	c.basics10(t, node, node.URL(), missing)
+}
+
+// ThroughCutSidecar10 runs the programs "basics" and "failover" behind harness.BehindCutSidecar. They must print what they
+// would without a fault. missing is as for Basics10.
+func (c Client) ThroughCutSidecar10(t *testing.T, missing ...string) {
+	t.Helper()
+	node := harness.Start(t, harness.Options{}).Node(1)
+	url := harness.BehindCutSidecar(t, node).URL()
+	c.basics10(t, node, url, missing)
+
+	const count = 300
+	nameSessions(t, node)
+	l := newLedger(count)
+	p := c.Start(t, []string{"AMQP_URL=" + url, "AMQP_URLS=" + url, "AMQP_BALANCED=" + url, sessionName}, "failover", fmt.Sprint(count))
+	for line := p.mustLine(); line != "done"; line = p.mustLine() {
+		p.noted(l, line)
+	}
+	if l.reconnects > 0 || len(l.republished) > 0 {
+		t.Errorf("the program has reconnected %d times, and published %d messages again", l.reconnects, len(l.republished))
+	}
+	for n := 1; n <= count; n++ {
+		if l.confirmed[n] != 1 || l.seen[n] != 1 || l.fresh[n] != 1 {
+			t.Fatalf("%d was confirmed %d times and came %d times, %d of them as new", n, l.confirmed[n], l.seen[n], l.fresh[n])
+		}
+	}
+}
+
+// basics10 runs the program "basics" with a URL that leads to the node.
+func (c Client) basics10(t *testing.T, node *harness.Node, url string, missing []string) {
+	t.Helper()
 	if err := node.Put(t.Context(), "/api/policies/%2F/basics",
 		`{"pattern":"^basics.q$","definition":{"dead-letter-exchange":"","dead-letter-routing-key":"basics.dead"}}`); err != nil {
 		t.Fatal(err)
 	}
 	assist(t, node)
-	c.Prints(t, node.URL(), "basics", without(transcript10, missing)...)
+	c.Prints(t, url, "basics", without(transcript10, missing)...)
 }
 
 // assist starts the AMQP 0-9-1 client with which the program exchanges messages. It ends with the

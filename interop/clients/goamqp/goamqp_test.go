@@ -46,11 +46,28 @@ func TestDurableMessagesOutliveKill9AndServeBothVersions(t *testing.T) {
 	if err := node.WaitReady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	receiver, err := dial(t, ctx, node).NewReceiver(ctx, "/queues/orders", &amqp.ReceiverOptions{Credit: 100})
+	consume(t, ctx, dial(t, ctx, node), messages/2)
+	consume091(t, node, messages/2, messages)
+}
+
+func TestDurableMessagesPassThroughACutSidecar(t *testing.T) {
+	const messages = 10_000
+	sidecar := harness.BehindCutSidecar(t, harness.Start(t, harness.Options{}).Node(1))
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	publish(t, ctx, dial(t, ctx, sidecar), messages)
+	consume(t, ctx, dial(t, ctx, sidecar), messages/2)
+	consume091(t, sidecar, messages/2, messages)
+}
+
+// consume accepts the first messages, which must come in order.
+func consume(t *testing.T, ctx context.Context, s *amqp.Session, messages int) {
+	t.Helper()
+	receiver, err := s.NewReceiver(ctx, "/queues/orders", &amqp.ReceiverOptions{Credit: 100})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for n := range messages / 2 {
+	for n := range messages {
 		m, err := receiver.Receive(ctx, nil)
 		if err != nil {
 			t.Fatal(err)
@@ -65,7 +82,6 @@ func TestDurableMessagesOutliveKill9AndServeBothVersions(t *testing.T) {
 	if err := receiver.Close(ctx); err != nil { // this requeues the messages that the receiver had prefetched
 		t.Fatal(err)
 	}
-	consume091(t, node, messages/2, messages)
 }
 
 // publish pipelines the messages, and then waits for all their outcomes.

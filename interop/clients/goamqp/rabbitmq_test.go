@@ -24,3 +24,7 @@ func rabbitmq(t *testing.T) programs.Client {
 func TestEveryPartOfTheProtocolWithRabbitMQsClient(t *testing.T) { rabbitmq(t).Basics10(t, "failed") }
 
 func TestNodeKilledUnderRabbitMQsClientsSession(t *testing.T) { rabbitmq(t).SessionFailover10(t) }
+
+func TestRabbitMQsClientPassesThroughACutSidecar(t *testing.T) {
+	rabbitmq(t).ThroughCutSidecar10(t, "failed")
+}

@@ -25,28 +25,55 @@ func TestEveryPartOfTheProtocolWithRabbitMQsClient(t *testing.T) { client(t, "ra
 
 func TestNodeKilledUnderRabbitMQsClient(t *testing.T) { client(t, "rabbitmq").Failover10(t) }
 
-// The test leaves out the message properties that JMS cannot express or sets itself.
-func TestEveryPartOfTheProtocolWithQpidJMS(t *testing.T) {
-	client(t, "jms").Basics10(t, "ttl", "id", "user", "type", "encoding", "created", "t", "x")
+func TestRabbitMQsClientPassesThroughACutSidecar(t *testing.T) {
+	client(t, "rabbitmq").ThroughCutSidecar10(t)
+}
+
+// notInJMS has the message properties that JMS cannot express or sets itself.
+var notInJMS = []string{"ttl", "id", "user", "type", "encoding", "created", "t", "x"}
+
+func TestEveryPartOfTheProtocolWithQpidJMS(t *testing.T) { client(t, "jms").Basics10(t, notInJMS...) }
+
+func TestQpidJMSPassesThroughACutSidecar(t *testing.T) {
+	client(t, "jms").ThroughCutSidecar10(t, notInJMS...)
 }
 
 func TestSelectorsOfQpidJMSHaveEffect(t *testing.T) {
-	client(t, "jms").Prints(t, harness.Start(t, harness.Options{}).Node(1).URL(), "selectors",
-		"cheap: book for 8, book for 9", "red: book for 8, book for 11", "more: null, null", "a queue refuses one: true")
+	selectors(t, client(t, "jms"), harness.Start(t, harness.Options{}).Node(1))
 }
 
 func TestQpidJMSBrowsesAndHasNoLocalTemporaryTopicsAndUniqueClientIDs(t *testing.T) {
-	client(t, "jms").Prints(t, harness.Start(t, harness.Options{}).Node(1).URL(), "rules",
+	rules(t, client(t, "jms"), harness.Start(t, harness.Options{}).Node(1))
+}
+
+func TestQpidJMSConsumersShareMessageGroups(t *testing.T) {
+	groups(t, client(t, "jms"), harness.Start(t, harness.Options{}).Node(1))
+}
+
+func TestSelectorsRulesAndGroupsOfQpidJMSPassThroughACutSidecar(t *testing.T) {
+	jms := client(t, "jms")
+	sidecar := harness.BehindCutSidecar(t, harness.Start(t, harness.Options{}).Node(1))
+	selectors(t, jms, sidecar)
+	rules(t, jms, sidecar)
+	groups(t, jms, sidecar)
+}
+
+func selectors(t *testing.T, jms programs.Client, n *harness.Node) {
+	jms.Prints(t, n.URL(), "selectors",
+		"cheap: book for 8, book for 9", "red: book for 8, book for 11", "more: null, null", "a queue refuses one: true")
+}
+
+func rules(t *testing.T, jms programs.Client, n *harness.Node) {
+	jms.Prints(t, n.URL(), "rules",
 		"browsed: 1500, 1500", "selected: [7, 1498, 1499]", "left: 1500", "noLocal: [other], durable [other]",
 		"temporary topic: [a, b], [a, b]", "it ends with its connection", "duplicate id: refused", "after close: accepted")
 }
 
-func TestQpidJMSConsumersShareMessageGroups(t *testing.T) {
-	n := harness.Start(t, harness.Options{}).Node(1)
+func groups(t *testing.T, jms programs.Client, n *harness.Node) {
 	if err := n.Put(t.Context(), "/api/queues/%2F/grouped", `{"arguments":{"x-message-group-key":"group-id"}}`); err != nil {
 		t.Fatal(err)
 	}
-	client(t, "jms").Prints(t, n.URL(), "groups", "a1 of a", "b1 of b", "blocked: null", "a2 of a")
+	jms.Prints(t, n.URL(), "groups", "a1 of a", "b1 of b", "blocked: null", "a2 of a")
 }
 
 func TestNodeKilledUnderQpidJMSsSession(t *testing.T) { client(t, "jms").SessionFailover10(t) }
@@ -56,3 +83,5 @@ func TestQpidJMSReconnectsToThePromotedStandby(t *testing.T) { client(t, "jms").
 func TestEveryPartOfTheProtocolWithProtonJ2(t *testing.T) { client(t, "proton").Basics10(t) }
 
 func TestNodeKilledUnderProtonJ2sSession(t *testing.T) { client(t, "proton").SessionFailover10(t) }
+
+func TestProtonJ2PassesThroughACutSidecar(t *testing.T) { client(t, "proton").ThroughCutSidecar10(t) }

@@ -11,21 +11,14 @@ import (
 	"github.com/understudy-mq/understudy/interop/programs"
 )
 
-// The versions that are tested with.
-const (
-	version         = "0.40.0"
-	rabbitmqVersion = "1.0.1"
-)
+// rabbitmqVersion is the version of RabbitMQ's client that is tested with.
+const rabbitmqVersion = "1.0.1"
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-func client(t *testing.T) programs.Client {
-	return programs.Python(t, "proton-"+version, "python-qpid-proton=="+version)
-}
+func TestEveryPartOfTheProtocolWithProton(t *testing.T) { programs.Proton(t).Basics10(t) }
 
-func TestEveryPartOfTheProtocolWithProton(t *testing.T) { client(t).Basics10(t) }
-
-func TestNodeKilledUnderProtonsSession(t *testing.T) { client(t).SessionFailover10(t) }
+func TestNodeKilledUnderProtonsSession(t *testing.T) { programs.Proton(t).SessionFailover10(t) }
 
 // rabbitmq runs the programs of RabbitMQ's client, which is built on Proton.
 func rabbitmq(t *testing.T) programs.Client {
@@ -37,3 +30,7 @@ func rabbitmq(t *testing.T) programs.Client {
 func TestEveryPartOfTheProtocolWithRabbitMQsClient(t *testing.T) { rabbitmq(t).Basics10(t) }
 
 func TestNodeKilledUnderRabbitMQsClient(t *testing.T) { rabbitmq(t).Failover10(t) }
+
+func TestProtonPassesThroughACutSidecar(t *testing.T) { programs.Proton(t).ThroughCutSidecar10(t) }
+
+func TestRabbitMQsClientPassesThroughACutSidecar(t *testing.T) { rabbitmq(t).ThroughCutSidecar10(t) }

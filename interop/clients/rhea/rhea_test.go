@@ -8,13 +8,10 @@ import (
 	"github.com/understudy-mq/understudy/interop/programs"
 )
 
-// version of rhea that is tested with.
-const version = "3.0.5"
-
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-func client(t *testing.T) programs.Client { return programs.Node(t, "rhea-"+version, "rhea@"+version) }
+func TestEveryPartOfTheProtocolWithRhea(t *testing.T) { programs.Rhea(t).Basics10(t) }
 
-func TestEveryPartOfTheProtocolWithRhea(t *testing.T) { client(t).Basics10(t) }
+func TestNodeKilledUnderRheasSession(t *testing.T) { programs.Rhea(t).SessionFailover10(t) }
 
-func TestNodeKilledUnderRheasSession(t *testing.T) { client(t).SessionFailover10(t) }
+func TestRheaPassesThroughACutSidecar(t *testing.T) { programs.Rhea(t).ThroughCutSidecar10(t) }

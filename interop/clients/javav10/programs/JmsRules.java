@@ -1,4 +1,5 @@
 import jakarta.jms.Connection;
+import jakarta.jms.DeliveryMode;
 import jakarta.jms.InvalidClientIDException;
 import jakarta.jms.InvalidDestinationException;
 import jakarta.jms.JMSException;
@@ -51,6 +52,7 @@ final class JmsRules {
     private static void browse(Session session) throws JMSException {
         var queue = session.createQueue("browsed");
         var producer = session.createProducer(queue);
+        producer.setDeliveryMode(DeliveryMode.NON_PERSISTENT); // such a send does not wait for its outcome
         for (int n = 0; n < MESSAGES; n++) {
             var message = session.createTextMessage(Integer.toString(n));
             message.setIntProperty("n", n);
