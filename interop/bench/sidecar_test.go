@@ -42,8 +42,8 @@ func (c shapeClient) pipelined() func() {
 	}
 }
 
-// startHAProxy returns the URL of an HAProxy in TCP mode.
-func startHAProxy(t *testing.T, to string) string {
+// startHAProxy returns the URL and the process of an HAProxy in TCP mode.
+func startHAProxy(t *testing.T, to string) (url string, pid int) {
 	address := loopback.Addresses(t, 1)[0]
 	const format = "global\nmaxconn 400\nlisten amqp\nmode tcp\nbind %s\n" +
 		"timeout connect 5s\ntimeout client 1h\ntimeout server 1h\nserver n %s\n"
@@ -53,7 +53,7 @@ func startHAProxy(t *testing.T, to string) string {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	must(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() })
-	url := "amqp://guest:guest@" + address + "/"
+	url = "amqp://guest:guest@" + address + "/"
 	harness.Eventually(t, func(context.Context) error {
 		conn, err := amqp.Dial(url)
 		if err != nil {
@@ -61,7 +61,7 @@ func startHAProxy(t *testing.T, to string) string {
 		}
 		return conn.Close()
 	})
-	return url
+	return url, cmd.Process.Pid
 }
 
 // TestSidecarShapes compares the sidecar with HAProxy in front of the same node: make bench ONLY=sidecar
@@ -73,17 +73,18 @@ func TestSidecarShapes(t *testing.T) {
 	other := n.URL()
 	chosen := slices.Clone(shapes[:5])
 	if *measuring {
-		other = startHAProxy(t, n.AMQP)
+		other, _ = startHAProxy(t, n.AMQP)
 		chosen = append(chosen, shape{name: "pipelined", prepare: shapeClient.pipelined})
 	}
 	targets := []shapeTarget{{name: "HAProxy", url: other}, {name: "the sidecar", url: harness.StartSidecar(t, n.AMQP).URL()}}
 	for _, s := range chosen {
-		t.Run(s.name, func(t *testing.T) {
-			times := s.measure(t, targets)
-			t.Logf("ms per step: HAProxy %s, sidecar %s, ratio %.2f",
-				medianCell(times[0]), medianCell(times[1]), medianTime(times[1]).Seconds()/medianTime(times[0]).Seconds())
-		})
+		t.Run(s.name, func(t *testing.T) { logRatio(t, s.measure(t, targets)) })
 	}
+}
+
+func logRatio(t *testing.T, times [][]time.Duration) {
+	t.Logf("ms per step: HAProxy %s, sidecar %s, ratio %.2f",
+		medianCell(times[0]), medianCell(times[1]), medianTime(times[1]).Seconds()/medianTime(times[0]).Seconds())
 }
 
 // TestSidecarCrowd measures the memory for many idle connections, and their pause when their node is killed.
