@@ -28,11 +28,17 @@ var stacks = []stack{
 	{"amqplib", "amqplib", node},
 	{"manager", "amqp-connection-manager", node},
 	{"nest", "NestJS", node},
-	{"go", "amqp091-go", goProgram},
+	{"go", "amqp091-go", goProgram("goapp")},
 	{"php", "php-amqplib", php},
 	{"php" + perMessage, "php-amqplib, per message", php},
 	{"celery" + perMessage, "Celery, per message", celery},
 	{"aiopika" + perMessage, "aio-pika, per message", aioPika},
+	{"goamqp", "go-amqp", goProgram("goamqpapp")},
+	{"jms", "Qpid JMS", programs.Java},
+	{"proton", "Qpid Proton", programs.Proton},
+	{"rhea", "rhea", programs.Rhea},
+	{"rabbitmq-go", "RabbitMQ's AMQP 1.0 client for Go", goProgram("rabbitmqapp")},
+	{"rabbitmq-java", "RabbitMQ's AMQP 1.0 client for Java", programs.Java},
 }
 
 func php(testing.TB) programs.Client {
@@ -57,8 +63,10 @@ func node(t testing.TB) programs.Client {
 		"@nestjs/common@"+nest, "@nestjs/core@"+nest, "@nestjs/microservices@"+nest)
 }
 
-func goProgram(t testing.TB) programs.Client {
-	binary := filepath.Join(t.TempDir(), "goapp")
-	must(t, programs.Run(".", "go", "build", "-o", binary, "./programs/goapp"))
-	return func(_ string, args ...string) *exec.Cmd { return exec.Command(binary, args...) }
+func goProgram(name string) func(testing.TB) programs.Client {
+	return func(t testing.TB) programs.Client {
+		binary := filepath.Join(t.TempDir(), name)
+		must(t, programs.Run(".", "go", "build", "-o", binary, "./programs/"+name))
+		return func(_ string, args ...string) *exec.Cmd { return exec.Command(binary, args...) }
+	}
 }
