@@ -26,6 +26,7 @@ const remarksBytesMax = 1 << 20
 type transaction struct {
 	channel       uint16
 	by            *inLink // the coordinator link that declared the transaction
+	assembling    *inLink // the link whose incomplete message has pieces on the channel
 	remarksBytes  int     // total size of the annotations in settles
 	settles       []pendingSettle
 	ending        *ending
@@ -149,6 +150,16 @@ func (r *receiver) inTransaction(state []byte) (t *transaction, outcome []byte, 
 		f = refuse(unknownTransaction, "no transaction %x", x.TransactionID)
 	}
 	return t, x.Outcome, f
+}
+
+// takesPiece reports whether a piece of a link's large message may go to the transaction's channel. The pieces of two
+// messages would be joined into one body there.
+func (t *transaction) takesPiece(l *inLink) bool {
+	if t.assembling != nil && t.assembling != l && t.rollbackCause == "" {
+		t.rollbackCause = "two of its messages above 512 KiB were incomplete at the same time: send one after the other"
+	}
+	t.assembling = l
+	return t.rollbackCause == ""
 }
 
 // settle records a settlement that takes effect when the transaction commits.

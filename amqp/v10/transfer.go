@@ -205,7 +205,9 @@ func (r *receiver) submit(s *inSession, l *inLink, b []byte, whole bool) *fault 
 		if err := a.check.Take(b[:session.PieceBytes]); err != nil {
 			return malformed(err)
 		}
-		r.session.Fragment(l.on(), b[:session.PieceBytes])
+		if a.in == nil || a.in.takesPiece(l) {
+			r.session.Fragment(l.on(), b[:session.PieceBytes])
+		}
 		a.size += session.PieceBytes
 		a.pieces = true
 		b = b[session.PieceBytes:]
@@ -305,9 +307,14 @@ func (r *receiver) publish(l *inLink) *fault {
 	} else { // accepted at once: a later failure rolls the transaction back
 		r.out.Notify(outcomeNotice{l.link, a.id, a.settled, a.in.accepts})
 	}
-	if a.sum != nil {
+	if a.in != nil && a.pieces {
+		a.in.assembling = nil
+	}
+	switch {
+	case a.in != nil && a.in.rollbackCause != "": // its channel can have the pieces of another message
+	case a.sum != nil:
 		r.session.of(l.channel).PublishKnown(terminusChannel, a.pieces, &r.record, a.identity(), !a.resumed)
-	} else {
+	default:
 		if a.settled {
 			r.session.Presettled()
 		}

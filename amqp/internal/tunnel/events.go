@@ -84,7 +84,7 @@ func eventOf(e *session.Event, channel uint16, x *exact.Event) bool {
 	case core.EffectNacked:
 		e.Name = x.Name
 	case core.EffectReading:
-		stampReading(e, x.Tag)
+		*e = readingOf(channel, x)
 	case core.EffectStatus:
 		e.Status = &core.SessionStatus{Channels: []core.ChannelStatus{{InFlight: slices.Clone(x.Tags)}}}
 	}
@@ -97,11 +97,15 @@ func eventOf(e *session.Event, channel uint16, x *exact.Event) bool {
 	return true
 }
 
-// stampReading sets the start time of a stream's consumer. The event's stream is the tunnel's channel, because the front end
-// may give the event another channel before it calls Session.Read.
-func stampReading(e *session.Event, stamp uint64) {
-	e.Incarnation = stamp
-	e.Tag = uint64(e.Channel)
+// readingOf returns the event that starts or ends a stream's consumer. Its stream is the tunnel's channel, because the front
+// end may give the event another channel before it calls Session.Read.
+func readingOf(channel uint16, x *exact.Event) session.Event {
+	e := session.Event{
+		Kind: core.EffectReading, Channel: channel, Tag: uint64(channel), Incarnation: x.Tag, Count: x.Count,
+		Name: frontend.LinkTag, Text: x.Text, NoAck: x.NoAck, Resent: x.Resent,
+	}
+	e.Number = x.Number
+	return e
 }
 
 // MessageOf describes a record.

@@ -178,23 +178,23 @@ func (s *Session) takePieces(channel uint16) [][]byte {
 }
 
 // Publish implements endpoint.Session.
-func (s *Session) Publish(channel uint16, mandatory, _ bool, rec *message.Record) {
-	s.publish(channel, mandatory, rec, exact.Duplicates{})
+func (s *Session) Publish(channel uint16, mandatory, inPieces bool, rec *message.Record) {
+	s.publish(channel, mandatory, inPieces, rec, exact.Duplicates{})
 }
 
 // PublishKnown implements endpoint.Session.
-func (s *Session) PublishKnown(channel uint16, _ bool, rec *message.Record, id []byte, first bool) {
-	s.publish(channel, true, rec, exact.Duplicates{ID: id, First: first})
+func (s *Session) PublishKnown(channel uint16, inPieces bool, rec *message.Record, id []byte, first bool) {
+	s.publish(channel, true, inPieces, rec, exact.Duplicates{ID: id, First: first})
 }
 
-func (s *Session) publish(channel uint16, mandatory bool, rec *message.Record, duplicates exact.Duplicates) {
+func (s *Session) publish(channel uint16, mandatory, inPieces bool, rec *message.Record, duplicates exact.Duplicates) {
 	var scratch [64]byte
 	rest := exact.Coder{Buf: scratch[:0]}
 	duplicates.Code(&rest)
 	s.app.mu.Lock()
 	defer s.app.mu.Unlock()
 	var pieces [][]byte
-	if len(s.pieces) > 0 {
+	if inPieces { // a small message can pass another link's large one in a transaction
 		pieces = s.takePieces(channel)
 	}
 	s.add(func(dst []byte) []byte {
