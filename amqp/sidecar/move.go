@@ -26,7 +26,11 @@ func (x *nodes) suggested(w wish, present *node, address string) *node {
 		_, refuses := n.refusing[w.vhost]
 		return n.name == address && n != present && n.greeted && x.suits(w, n) && !refuses && !n.slow
 	})
-	if at < 0 || x.all[at].delay > present.delay+nearby {
+	if at < 0 {
+		return nil
+	}
+	if x.all[at].delay > present.delay+nearby {
+		x.startProbe(x.all[at]) // otherwise one slow greeting would rule the node out for good
 		return nil
 	}
 	return x.all[at]

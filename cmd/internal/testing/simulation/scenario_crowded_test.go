@@ -26,7 +26,12 @@ func TestConnectionsMoveFromACrowdedNodeToIdleOnesThatAreAsGood(t *testing.T) {
 	const crowd = 45
 	type change func(w *World, third *Node)
 	runCases(t, map[string]change{
-		"healthy":     nil,
+		"healthy": nil,
+		"distant at first": func(w *World, third *Node) {
+			near := w.Network.Delay("app", third.Name)
+			w.Network.SetDelay("app", third.Name, 30*time.Millisecond)
+			time.AfterFunc(20*time.Second, func() { w.Network.SetDelay("app", third.Name, near) })
+		},
 		"unreachable": func(w *World, third *Node) { w.Cleanup(w.Network.Cut("app", third.Name)) },
 		"distant":     func(w *World, third *Node) { w.Network.SetDelay("app", third.Name, 30*time.Millisecond) },
 	}, func(w *World, change change) {
@@ -60,7 +65,8 @@ func TestConnectionsMoveFromACrowdedNodeToIdleOnesThatAreAsGood(t *testing.T) {
 		}
 		w.wantWithin("the longest confirm", longest, 100*time.Millisecond)
 		counts := s.connectionsByNode()
-		if counts[0] > crowd*3/4 || counts[1] < crowd/6 || (counts[2] >= crowd/6) != (change == nil) {
+		good := w.Network.Reaches("app", s.Nodes[2].Name) && w.Network.Delay("app", s.Nodes[2].Name) < 30*time.Millisecond
+		if counts[0] > crowd*3/4 || counts[1] < crowd/6 || (counts[2] >= crowd/6) != good {
 			w.Errorf("the nodes have %v connections", counts)
 		}
 		for i := range sent {
