@@ -23,7 +23,7 @@ type client struct {
 // flags declares the flags of every subcommand that calls the admin API.
 func (c *client) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&c.URL, "admin-url", "http://127.0.0.1:15672",
-		"URL of a node's admin API, or several with commas, of which the first that responds is used (or UNDERSTUDY_ADMIN_URL)")
+		"URL of a node's admin API, or several with commas, which may be of both sites (or UNDERSTUDY_ADMIN_URL)")
 	c.credentials(cmd)
 	cmd.Flags().BoolVar(&c.json, "json", false, "print JSON")
 }

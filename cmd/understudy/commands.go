@@ -21,6 +21,7 @@ func helpSections() []helpSection {
 			serveCommand(),
 			sidecarCommand(),
 			demoCommand(),
+			deploymentCommand(),
 			statusCommand(),
 			contextCommand(),
 		}},

@@ -26,6 +26,7 @@ func drillCommand() *cobra.Command {
 	var last, child bool
 	cmd := verb("drill", "Test a failover on a copy of this standby's data, while replication continues", cobra.NoArgs,
 		func(c *client, _ []string) error {
+			c.AtStandby = true
 			n := api.NewDrill{KeepSeconds: keep.Seconds()}
 			switch {
 			case child:

@@ -39,6 +39,7 @@ func promoteCommand() *cobra.Command {
 	other := ""
 	cmd = verb("promote", "Fail over: make this standby the primary, without its former primary", cobra.NoArgs,
 		func(c *client, _ []string) error {
+			c.AtStandby = true
 			if force {
 				if err := c.confirmForcedPromotion(cmd.InOrStdin(), other); err != nil {
 					return err
@@ -79,6 +80,7 @@ func switchoverCommand() *cobra.Command {
 	var drain float64
 	cmd := verb("switchover", "Make this standby the primary in a planned switchover, which loses nothing", cobra.NoArgs,
 		func(c *client, _ []string) error {
+			c.AtStandby = true
 			s := api.Switchover{DrainSeconds: drain}
 			if err := s.Check(); err != nil {
 				return console.Usagef("--drain-timeout: %w", err)
@@ -261,6 +263,7 @@ func linkHoldTable(c *client, l api.Link) error {
 func linkPlan() *cobra.Command {
 	return withVerbose(verb("plan", "Show whether a switchover is possible now, and what a failover would lose", cobra.NoArgs,
 		func(c *client, _ []string) error {
+			c.AtStandby = true
 			var p api.LinkPlan
 			if printed, err := c.get("/api/link/plan", &p); err != nil || printed {
 				return err

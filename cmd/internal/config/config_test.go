@@ -231,7 +231,7 @@ func TestThePasswordsOfAnonymousUsersAreNotPrinted(t *testing.T) {
 }
 
 func TestAnEmptyNumberOrSwitchKeepsItsDefault(t *testing.T) {
-	others := map[string]string{"uint64": "7", "int": "7", "int64": "7", "float64": "0.5", "bool": "true"}
+	others := map[string]string{"uint64": "7", "int": "9", "int64": "7", "float64": "0.5", "bool": "true"}
 	check := func(key, other string) {
 		if allSettings()[key].DefValue == "true" {
 			other = "false"

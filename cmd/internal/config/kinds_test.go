@@ -67,6 +67,8 @@ var forms = map[string]struct {
 	"networks":      {map[string]string{"[10.0.0.5, 10.1.0.0/24]": "10.0.0.5,10.1.0.0/24", "[]": ""}, "balancer"},
 	"listeners":     {map[string]string{`["amqp://:1", "http://a:2"]`: "amqp://:1,http://a:2"}, "a:1"},
 	"floors":        {map[string]string{"[1GiB, 5%]": "1GiB,5%", "1GiB,5%": "1GiB,5%", "2Gi": "2147483648", "0": "0"}, "plenty"},
+	"keys":          {map[string]string{"[age1a, age1b]": "age1a,age1b"}, "{a: b}"},
+	"sites":         {map[string]string{"[a=h:1, b = i:2]": "a=h:1,b=i:2"}, "[h:1]"},
 	"members": {map[string]string{
 		"{1: a:1, 2: b:2}": "1=a:1,2=b:2",
 		"[1=a:1, 2=b:2]":   "1=a:1,2=b:2",

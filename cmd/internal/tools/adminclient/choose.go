@@ -1,7 +1,6 @@
 package adminclient
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,25 +15,35 @@ import (
 // probeTimeout is how long a node may take to respond before the next one is tried.
 const probeTimeout = 3 * time.Second
 
-// chooseNode replaces a list of URLs with commas in c.URL by the first whose node responds. All
-// requests of a command then reach that node, so no change is repeated at another. A node that is
-// still starting is chosen only if no other responds.
+// The fitness of a node for a command, from the worst to the best.
+const (
+	silent = iota
+	starting
+	responding
+	wanted
+)
+
+// chooseNode replaces a list of URLs with commas in c.URL by one. It prefers the first node that serves clients, or the
+// first of a standby if c.AtStandby is set, and then one that responds. All requests of a command then reach that node,
+// so no change is repeated at another.
 func (c *Client) chooseNode(ctx context.Context) error {
 	if !strings.Contains(c.URL, ",") {
 		return nil
 	}
 	var failures []error
-	chosen := ""
+	chosen, best := "", silent
 	for address := range strings.SplitSeq(c.URL, ",") {
 		node := Client{URL: strings.TrimSpace(address), User: c.User, CA: c.CA, Timeout: probeTimeout, Pinned: true, Hint: "skipped"}
-		_, err := node.Ask(ctx, http.MethodGet, "/api/whoami", nil)
-		if errors.As(err, new(api.Unavailable)) {
-			chosen = cmp.Or(chosen, node.URL)
-		} else if !transient.Is(err) { // the command itself reports a wrong login or certificate
-			chosen = node.URL
+		fitness, err := node.fitness(ctx, c.AtStandby)
+		if fitness > best {
+			chosen, best = node.URL, fitness
+		}
+		if best == wanted {
 			break
 		}
-		failures = append(failures, err)
+		if err != nil {
+			failures = append(failures, err)
+		}
 	}
 	if chosen == "" {
 		return fmt.Errorf("no node of --admin-url responds:\n%w", errors.Join(failures...))
@@ -44,4 +53,26 @@ func (c *Client) chooseNode(ctx context.Context) error {
 		fmt.Fprintf(c.Progress, "%v\nusing %s\n", errors.Join(failures...), chosen)
 	}
 	return nil
+}
+
+// fitness also returns the reason why a node is silent or starting.
+func (c *Client) fitness(ctx context.Context, atStandby bool) (int, error) {
+	switch _, err := c.Ask(ctx, http.MethodGet, "/api/whoami", nil); {
+	case errors.As(err, new(api.Unavailable)):
+		return starting, err
+	case transient.Is(err):
+		return silent, err
+	case err != nil: // the command itself reports a wrong login or certificate
+		return wanted, nil
+	}
+	if atStandby {
+		var link api.Link
+		text, err := c.Ask(ctx, http.MethodGet, "/api/link", nil)
+		if err != nil || c.Decode(text, &link) != nil || link.Role != api.RoleStandby {
+			return responding, nil
+		}
+	} else if _, err := c.Ask(ctx, http.MethodGet, "/health/active", nil); errors.As(err, new(api.Unavailable)) || transient.Is(err) {
+		return responding, nil
+	}
+	return wanted, nil
 }

@@ -38,3 +38,34 @@ func TestACommandReachesOnlyTheFirstNodeThatResponds(t *testing.T) {
 		t.Errorf("without a node that responds: %v", err)
 	}
 }
+
+func TestACommandFindsItsSiteInAnyOrder(t *testing.T) {
+	node := func(role string, active int) string {
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/health/active" {
+				w.WriteHeader(active)
+			}
+			_, _ = w.Write([]byte(`{"role":"` + role + `"}`))
+		}))
+		t.Cleanup(s.Close)
+		return s.URL
+	}
+	fenced, standby := node("primary", http.StatusServiceUnavailable), node("standby", http.StatusServiceUnavailable)
+	primary := node("primary", http.StatusOK)
+	for _, c := range []struct {
+		urls      []string
+		atStandby bool
+		want      string
+	}{
+		{[]string{fenced, standby, primary}, false, primary},
+		{[]string{primary, standby}, false, primary},
+		{[]string{standby, fenced}, false, standby},
+		{[]string{primary, fenced, standby}, true, standby},
+		{[]string{fenced, primary}, true, fenced},
+	} {
+		client := Client{URL: strings.Join(c.urls, ","), User: "a:b", AtStandby: c.atStandby}
+		if _, err := client.Ask(t.Context(), http.MethodGet, "/api/overview", nil); err != nil || client.URL != c.want {
+			t.Errorf("%+v: chose %s (error: %v)", c, client.URL, err)
+		}
+	}
+}

@@ -35,6 +35,8 @@ type Client struct {
 	Pinned   bool             // follow no redirect, which could take the login to another URL
 	Fallback *Client          // replaces the address and the login once the login is refused; may be nil
 
+	AtStandby bool // among several URLs, prefer a standby's to the active site's
+
 	web *http.Client // created by the first request
 }
 

@@ -1,0 +1,60 @@
+package deployment
+
+import (
+	"fmt"
+	"net"
+	"path"
+	"path/filepath"
+	"strings"
+)
+
+// addresses returns those of a port on all hosts of all sites.
+func (w *writer) addresses(scheme, port string) (list []string) {
+	for _, s := range w.sites {
+		for _, host := range s.hosts {
+			list = append(list, scheme+net.JoinHostPort(host, port))
+		}
+	}
+	return list
+}
+
+func shellWord(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
+
+// addClients adds the files of the sidecars, the command line and Prometheus.
+func (w *writer) addClients() error {
+	authority := w.shared["ca.crt"]
+	sidecar := fmt.Appendf(nil, "%sUNDERSTUDY_TO=%s\nUNDERSTUDY_TLS_CA=%s\n",
+		generated, strings.Join(w.addresses("amqps://", clientPort), ","), path.Join(hostFiles, "ca.crt"))
+	if len(w.Sidecars) > 0 {
+		sidecar = fmt.Appendf(sidecar, "UNDERSTUDY_METRICS=0.0.0.0:%s\n", sidecarMetricsPort)
+	}
+	w.add("sidecar", map[string][]byte{"sidecar.env": sidecar, "ca.crt": authority})
+
+	w.files["operator.env"] = fmt.Appendf(nil,
+		"%sexport UNDERSTUDY_ADMIN_URL=%s\nexport UNDERSTUDY_ADMIN_CA=%s\nexport UNDERSTUDY_USER=%s\n",
+		generated, shellWord(strings.Join(w.addresses("https://", adminPort), ",")), shellWord(filepath.Join(w.path, "ca.crt")),
+		shellWord("admin:"+strings.TrimSpace(string(w.password))))
+
+	if !w.Kubernetes { // the chart has a ServiceMonitor
+		w.add("prometheus", map[string][]byte{"prometheus.yml": encode(w.prometheus()), "understudy-ca.crt": authority})
+	}
+	return nil
+}
+
+func (w *writer) prometheus() object {
+	jobs := []object{{
+		"job_name": "understudy", "scheme": "https", "tls_config": object{"ca_file": "understudy-ca.crt"},
+		"static_configs": []object{{"targets": w.addresses("", metricsPort)}},
+	}}
+	var sidecars []string
+	for _, host := range w.Sidecars {
+		sidecars = append(sidecars, net.JoinHostPort(host, sidecarMetricsPort))
+	}
+	if len(sidecars) > 0 {
+		jobs = append(jobs, object{"job_name": "sidecars", "static_configs": []object{{"targets": sidecars}}})
+	}
+	return object{
+		"global": object{"scrape_interval": "15s", "evaluation_interval": "15s"}, "rule_files": []string{"alerts.yaml"},
+		"scrape_configs": jobs,
+	}
+}

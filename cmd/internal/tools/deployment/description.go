@@ -1,0 +1,115 @@
+package deployment
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
+)
+
+// None is the value that turns the witness or the backups off.
+const None = "none"
+
+// Description is a deployment as its operator states it.
+type Description struct {
+	Sites      []string // NAME=HOST,HOST,..., or NAME=DOMAIN for Kubernetes
+	Kubernetes bool
+	Sidecars   []string // the hosts of the applications, for Prometheus
+
+	Witness      string
+	WitnessCA    string // a path, as is WitnessToken
+	WitnessToken string
+
+	BackupTo string
+	Store    backup.StoreFiles
+}
+
+type site struct {
+	name  string
+	hosts []string
+}
+
+var hostName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?(\.[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)*$`)
+
+// checkHost also keeps a host from naming a directory outside the deployment's.
+func checkHost(host string) error {
+	if ip, err := netip.ParseAddr(host); err == nil && ip.Zone() == "" && !ip.IsUnspecified() {
+		return nil
+	}
+	if len(host) > 253 || !hostName.MatchString(host) || strings.Trim(host, "0123456789.") == "" {
+		return fmt.Errorf("%q is not a host name or an IP address, without a port", host)
+	}
+	return nil
+}
+
+// parse checks the description, and returns its sites.
+func (d *Description) parse() (sites []site, err error) {
+	var seen []string
+	for _, text := range d.Sites {
+		name, hosts, ok := strings.Cut(text, "=")
+		if !ok || name == "" {
+			return nil, fmt.Errorf("--site: %q is not NAME=HOST,HOST,HOST", text)
+		}
+		s := site{name, strings.Split(strings.ToLower(strings.ReplaceAll(hosts, " ", "")), ",")}
+		if err := d.checkSite(s, sites); err != nil {
+			return nil, fmt.Errorf("--site %q: %w", name, err)
+		}
+		for _, host := range s.hosts {
+			if slices.Contains(seen, host) {
+				return nil, fmt.Errorf("--site: %s is listed twice", host)
+			}
+			seen = append(seen, host)
+		}
+		sites = append(sites, s)
+	}
+	for _, host := range d.Sidecars {
+		if err := checkHost(strings.ToLower(host)); err != nil {
+			return nil, fmt.Errorf("--sidecar: %w", err)
+		}
+	}
+	return sites, d.checkProtection(len(sites))
+}
+
+func (d *Description) checkSite(s site, earlier []site) error {
+	faults := []error{placement.CheckSite(s.name)}
+	for _, host := range s.hosts {
+		faults = append(faults, checkHost(host))
+	}
+	_, notIP := netip.ParseAddr(s.hosts[0])
+	switch {
+	case !hostName.MatchString(s.name):
+		return errors.New("a site's name may have lowercase letters, digits and dashes")
+	case slices.ContainsFunc(earlier, func(other site) bool { return other.name == s.name }):
+		return errors.New("it is given twice: list all its hosts in one value, with commas")
+	case d.Kubernetes && (len(s.hosts) != 1 || notIP == nil):
+		return errors.New("with --kubernetes, a site has one DNS domain in place of its hosts")
+	case len(s.hosts) == 2:
+		return errors.New("two nodes tolerate no failure: list three hosts")
+	}
+	return errors.Join(faults...)
+}
+
+func (d *Description) checkProtection(sites int) error {
+	switch hasWitness := d.Witness != "" && d.Witness != None; {
+	case sites < 1 || sites > 2:
+		return errors.New("--site must be given once or twice, such as --site east=10.0.0.1,10.0.0.2,10.0.0.3")
+	case sites == 2 && d.Witness == "":
+		return errors.New("--witness is missing: name a store at a third location, or pass none for manual failover")
+	case sites == 1 && hasWitness:
+		return errors.New("--witness needs a second --site")
+	case !hasWitness && d.WitnessCA+d.WitnessToken != "":
+		return errors.New("--witness-ca and --witness-token-file need --witness")
+	case d.BackupTo == "":
+		return errors.New("--backup-to is missing: name a place that outlives the sites, or pass none")
+	case !backup.InS3(d.BackupTo) && d.Store != backup.StoreFiles{}:
+		return errors.New("the flags for S3 need --backup-to s3://BUCKET/PATH")
+	case d.Kubernetes && !backup.InS3(d.BackupTo) && d.BackupTo != None:
+		return errors.New("with --kubernetes, --backup-to must be s3://BUCKET/PATH, because the pods share no directory")
+	}
+	return nil
+}

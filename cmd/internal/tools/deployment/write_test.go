@@ -1,0 +1,166 @@
+package deployment
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+var today = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+
+func pair() Description {
+	return Description{
+		Sites:   []string{"east=10.0.0.1, A2.example.com,fd00::3", "west=b1,b2,b3"},
+		Witness: "etcd://10.0.2.1:2379/mq", BackupTo: "s3://backups/mq",
+	}
+}
+
+func filesIn(t *testing.T, dir string) map[string]string {
+	t.Helper()
+	files := map[string]string{}
+	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, e fs.DirEntry, err error) error {
+		if err != nil || e.IsDir() {
+			return err
+		}
+		if info, err := e.Info(); err != nil || info.Mode().Perm() != 0o600 {
+			t.Errorf("others can read %s (error: %v)", name, err)
+		}
+		text, err := os.ReadFile(filepath.Join(dir, name))
+		files[name] = string(text)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return files
+}
+
+func write(t *testing.T, dir string, d Description, now time.Time) map[string]string {
+	t.Helper()
+	if _, err := Write(dir, d, now); err != nil {
+		t.Fatal(err)
+	}
+	return filesIn(t, dir)
+}
+
+func verify(files map[string]string, dir, name string, now time.Time) error {
+	own, err := tls.X509KeyPair([]byte(files[dir+"/tls.crt"]), []byte(files[dir+"/tls.key"]))
+	if err == nil {
+		roots := x509.NewCertPool()
+		roots.AppendCertsFromPEM([]byte(files["sidecar/ca.crt"]))
+		_, err = own.Leaf.Verify(x509.VerifyOptions{Roots: roots, DNSName: name, CurrentTime: now})
+	}
+	return err
+}
+
+func TestEachCertificateIsValidForItsOwnHostOnly(t *testing.T) {
+	files := write(t, t.TempDir(), pair(), today)
+	hosts := []string{"10.0.0.1", "a2.example.com", "fd00::3", "b1"}
+	for _, host := range hosts {
+		for _, name := range hosts {
+			if err := verify(files, "hosts/"+host, name, today); (err == nil) != (name == host) {
+				t.Errorf("the certificate of %s, for %s: %v", host, name, err)
+			}
+		}
+	}
+	for name, text := range files {
+		if text == files["ca.key"] && name != "ca.key" {
+			t.Errorf("%s has the CA's key", name)
+		}
+	}
+}
+
+func TestWritingAgainRenewsAndAddsButKeepsSecretsAndIDs(t *testing.T) {
+	dir, d, later := t.TempDir(), pair(), today.AddDate(3, 0, 0)
+	before := write(t, dir, d, today)
+	d.Sites[1] = "west=b4,b3,b1"
+	after := write(t, dir, d, later)
+	for name, text := range before {
+		changes := strings.HasSuffix(name, "tls.crt") || strings.Contains(text, "b2")
+		if after[name] != text && !changes {
+			t.Errorf("%s has changed", name)
+		}
+	}
+	for host, id := range map[string]string{"b1": "1", "b3": "3", "b4": "4"} {
+		if err := verify(after, "hosts/"+host, host, later); err != nil {
+			t.Error(err)
+		}
+		if settings := after["hosts/"+host+"/understudy.yaml"]; !strings.Contains(settings, "node-id: "+id+"\n") {
+			t.Errorf("%s has the settings\n%s", host, settings)
+		}
+	}
+}
+
+func TestABadDescriptionWritesNothing(t *testing.T) {
+	for want, edit := range map[string]func(*Description){
+		"once or twice":      func(d *Description) { d.Sites = append(d.Sites, "north=c1") },
+		"is not NAME=HOST":   func(d *Description) { d.Sites[1] = "b1,b2,b3" },
+		"given twice":        func(d *Description) { d.Sites[1] = "east=b1" },
+		"b1 is listed twice": func(d *Description) { d.Sites[1] = "west=b1,b2,B1" },
+		"tolerate no":        func(d *Description) { d.Sites[1] = "west=b1,b2" },
+		`"../x" is not`:      func(d *Description) { d.Sites[1] = "west=../x" },
+		`"b1:7400" is not`:   func(d *Description) { d.Sites[1] = "west=b1:7400" },
+		`"10.0.0.256" is`:    func(d *Description) { d.Sites[1] = "west=10.0.0.256" },
+		`"" is not`:          func(d *Description) { d.Sites[1] = "west=b1,b2," },
+		"lowercase":          func(d *Description) { d.Sites[1] = "../west=b1" },
+		"one DNS domain":     func(d *Description) { d.Kubernetes = true },
+		"--sidecar":          func(d *Description) { d.Sidecars = []string{"a b"} },
+		"--witness is":       func(d *Description) { d.Witness = "" },
+		"--witness: ":        func(d *Description) { d.Witness = "10.0.2.1" },
+		"no PEM certificate": func(d *Description) { d.WitnessCA = "doc.go" },
+		"--backup-to is":     func(d *Description) { d.BackupTo = "" },
+		"--backup-to: must":  func(d *Description) { d.BackupTo = "backups" },
+		"ACCESS_KEY":         func(d *Description) { d.Store.Credentials = "doc.go" },
+		"--s3-endpoint":      func(d *Description) { d.Store.Endpoint = "https://store" },
+	} {
+		dir, d := t.TempDir(), pair()
+		edit(&d)
+		if _, err := Write(dir, d, today); err == nil || !strings.Contains(err.Error(), want) || len(filesIn(t, dir)) > 0 {
+			t.Errorf("want an error with %q and no files, got %v", want, err)
+		}
+	}
+}
+
+func TestAnExistingDeploymentIsNotSplit(t *testing.T) {
+	for want, edit := range map[string]func(dir string, d *Description) error{
+		"ca.key: the file is missing": func(dir string, _ *Description) error { return os.Remove(filepath.Join(dir, "ca.key")) },
+		"sites-secret: the file is empty": func(dir string, _ *Description) error {
+			return os.Truncate(filepath.Join(dir, "sites-secret"), 0)
+		},
+		"cannot change its site": func(_ string, d *Description) error {
+			d.Sites[1] = "north=b1,b2,b3"
+			return nil
+		},
+	} {
+		dir, d := t.TempDir(), pair()
+		write(t, dir, d, today)
+		if err := edit(dir, &d); err != nil {
+			t.Fatal(err)
+		}
+		before := filesIn(t, dir)
+		if _, err := Write(dir, d, today); err == nil || !strings.Contains(err.Error(), want) || !maps.Equal(filesIn(t, dir), before) {
+			t.Errorf("want an error with %q and no change, got %v", want, err)
+		}
+	}
+}
+
+func TestASiteOnKubernetesGetsValuesAndOneSecret(t *testing.T) {
+	d := pair()
+	d.Sites, d.Kubernetes = []string{"east=east.example.com", "west=west.example.com"}, true
+	files := write(t, t.TempDir(), d, today)
+	for _, name := range []string{"west.example.com", "understudy-2.west.example.com"} {
+		if err := verify(files, "sites/west/secret", name, today); err != nil {
+			t.Error(err)
+		}
+	}
+	east, west := files["sites/east/values.yaml"], files["sites/west/values.yaml"]
+	if !strings.Contains(east, "failover: automatic") || strings.Replace(east, "siteName: east", "siteName: west", 1) != west {
+		t.Errorf("the values differ in more than the site's name:\n%s\n%s", east, west)
+	}
+}
