@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"sync/atomic"
+	"time"
 
 	"github.com/understudy-mq/understudy/core/entry"
 )
@@ -17,6 +18,10 @@ const (
 	windowBytes = 16 << 20
 	windowItems = 512
 )
+
+// flushInterval is how long entries are collected before they are forwarded. On a narrow link a full batch takes
+// seconds, in which the primary would see no progress, and count the standby as lost.
+const flushInterval = 100 * time.Millisecond
 
 // pipeline forwards the entries of one read or stream to the group's leader.
 type pipeline struct {
@@ -48,7 +53,7 @@ func (f *follower) newPipeline(now Standing) *pipeline {
 // forward passes the entries in a response of the primary to the standby's leader. After an error
 // it still passes on the intact ones.
 func (p *pipeline) forward(ctx context.Context, a *answer) error {
-	for {
+	for flushed := time.Now(); ; {
 		item, err := a.next()
 		if errors.Is(err, io.EOF) {
 			return p.flush(ctx, a)
@@ -64,10 +69,11 @@ func (p *pipeline) forward(ctx context.Context, a *answer) error {
 			Position: p.last, Fingerprint: item.Fingerprint, Inner: item.Data,
 		})
 		p.heldBytes += len(item.Data)
-		if p.heldBytes >= windowBytes/4 || len(p.held) >= windowItems/4 {
+		if p.heldBytes >= windowBytes/4 || len(p.held) >= windowItems/4 || time.Since(flushed) >= flushInterval {
 			if err := p.flush(ctx, a); err != nil {
 				return err
 			}
+			flushed = time.Now()
 		}
 	}
 }

@@ -58,11 +58,15 @@ func (g *group) decide(now time.Time) {
 
 // sample records the applied index and the time, from which the lag is computed.
 func (g *group) sample(now time.Time) {
-	index := g.index()
+	index, covered := g.index(), g.covered().index
+	if covered > g.stored.index {
+		g.stored.at = now
+	}
+	g.stored.index = covered
 	if n := len(g.samples); n > 0 && g.samples[n-1].index == index {
 		return
 	}
-	if g.covered().index >= index {
+	if covered >= index {
 		return
 	}
 	if len(g.samples) >= samplesMax { // keeps the oldest sample, which determines the lag, and the newer half
@@ -79,6 +83,10 @@ func (g *group) lag(now time.Time) time.Duration {
 	return now.Sub(g.samples[0].at)
 }
 
+// stuck returns for how long the standby has lacked an entry and stored none. The lag alone must not degrade the gate:
+// any client could then end the synchronous mode with a burst, and a promotion would lose confirmed messages.
+func (g *group) stuck(now time.Time) time.Duration { return min(g.lag(now), now.Sub(g.stored.at)) }
+
 // evaluate returns the state that the gate should have, its synchronous standby, and the reason for
 // a change.
 func (g *group) evaluate(now time.Time) (state entry.GateState, standby, why string) {
@@ -94,8 +102,8 @@ func (g *group) evaluate(now time.Time) (state entry.GateState, standby, why str
 	case next != "":
 		return entry.GateUp, next, "this standby replaces the previous one"
 	case l.Confirms == entry.GateUp:
-		if after, ok := g.shortestTimeout(); ok && g.lag(now) > after {
-			return entry.GateDegraded, l.ConfirmsFor, fmt.Sprintf("the standby is more than %v behind", after)
+		if after, ok := g.shortestTimeout(); ok && g.stuck(now) > after {
+			return entry.GateDegraded, l.ConfirmsFor, fmt.Sprintf("the standby has stored nothing for %v", after)
 		}
 	case l.Confirms == entry.GateDegraded:
 		if g.gate.present(l.ConfirmsFor, now) && g.lag(now) < caughtUp {
@@ -105,7 +113,7 @@ func (g *group) evaluate(now time.Time) (state entry.GateState, standby, why str
 	return l.Confirms, l.ConfirmsFor, ""
 }
 
-// shortestTimeout returns the smallest replication lag at which some vhost's policy gives up
+// shortestTimeout returns the shortest time without progress after which some vhost's policy gives up
 // waiting for the standby. ok is false if no policy ever gives up.
 func (g *group) shortestTimeout() (shortest time.Duration, ok bool) {
 	for _, c := range g.confirms {

@@ -86,6 +86,7 @@ type group struct {
 	held     map[uint64]*heldEffects     // by session
 	released chan struct{}               // closed by the next release; nil while Await has no caller
 	samples  []sample                    // when each entry that the standby lacks was applied
+	stored   sample                      // the standby's position, and when it last advanced
 	fx       core.Effects                // scratch
 	decided  decision
 	goal     position // what a standby must reach to replace the synchronous one

@@ -117,7 +117,11 @@ func decideHeld(s *Site, n *Node, top entry.Guard, now Time) Action {
 	waived := s.State.Waived >= top.Number
 	paired := n.Peer.Cluster == top.Standby
 	replaced := len(s.Chosen) > 0 && !s.eligible(top.Standby)
-	lost := !set.Enabled || replaced || now-max(n.Heard, n.Leads) >= s.OnLoss || s.Lag >= s.OnLoss || torn(s, top)
+	// A standby that stores entries is not lost, however late they or its heartbeats are. Otherwise any client could
+	// end the protection with a burst that fills the link.
+	stores := paired && s.Stored != 0 && now-s.Stored < s.OnLoss
+	absent := (now-max(n.Heard, n.Leads) >= s.OnLoss && !stores) || s.Stuck >= s.OnLoss
+	lost := !set.Enabled || replaced || absent || torn(s, top)
 	even := entry.Guard{Number: top.Number + 1, Off: !set.Enabled}
 	switch {
 	case !waived && paired && n.Peer.Waiver >= top.Number: // rule Waive: record the standby's promise not to take over

@@ -98,6 +98,7 @@ type Driver struct {
 	glanced    failover.Sighting // the result of glance
 
 	sample        sample                   // only observe uses it
+	positions     map[uint64]position      // by group; only observe uses it
 	watched       failover.Time            // only watch uses it
 	groupPolicies map[uint64]groupPolicies // only readPolicies uses it
 }
@@ -118,6 +119,12 @@ type policies struct {
 type sample struct {
 	applied []uint64
 	at      failover.Time
+}
+
+// position is the last entry of a group that the standby has.
+type position struct {
+	index uint64
+	since failover.Time // when the standby last advanced, or lacked nothing
 }
 
 // New returns a Driver. Call Open and then start its Tasks once the Raft groups have started.
@@ -308,9 +315,12 @@ func (d *Driver) readState(st *failover.State) {
 func (d *Driver) observe(_ context.Context, was *failover.Site) {
 	if was.On() {
 		lag := d.measureLag(was)
+		stuck, stored := d.measureProgress(was)
 		hosts := strings.Join(d.o.Hosts(), ",")
 		d.mu.Lock()
 		d.site.Lag = lag
+		d.site.Stuck = min(stuck, lag)
+		d.site.Stored = stored
 		d.site.Hosts = hosts
 		d.mu.Unlock()
 	}
@@ -326,6 +336,34 @@ func (d *Driver) measureLag(s *failover.Site) time.Duration {
 		d.sample = sample{d.applied(), d.now()}
 	}
 	return d.now() - d.sample.at
+}
+
+// measureProgress returns failover.Site.Stuck and failover.Site.Stored. Each group counts separately, because a busy
+// group would otherwise hide one that the standby has stopped storing.
+func (d *Driver) measureProgress(s *failover.Site) (stuck time.Duration, stored failover.Time) {
+	if s.Standby {
+		return 0, 0
+	}
+	if d.positions == nil {
+		d.positions = map[uint64]position{}
+	}
+	_, n := d.snapshot()
+	reader, now := d.o.Reader(n.Peer.Cluster), d.now()
+	stored = s.Stored
+	for id, applied := range d.applied() {
+		p, known := d.positions[uint64(id)]
+		index := d.o.Position(reader, uint64(id))
+		advanced := known && index > p.index
+		if advanced {
+			stored = now
+		}
+		if advanced || !known || index >= applied {
+			p.since = now
+		}
+		d.positions[uint64(id)] = position{index, p.since}
+		stuck = max(stuck, now-p.since)
+	}
+	return stuck, stored
 }
 
 // has reports whether a standby has the entries that were applied earlier. A group that was recovered
