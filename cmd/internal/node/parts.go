@@ -182,6 +182,8 @@ func (n *Node) openSite() error {
 		BackedUp:   n.backedUp.Note,
 		LastBackup: n.backedUp.Until,
 		BackupRuns: n.backedUp.SetRunning,
+
+		PeerStalled: n.peerStalled,
 	})
 	n.onClose(n.site.Close)
 	n.gate = n.site.Gate()

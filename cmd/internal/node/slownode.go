@@ -58,6 +58,9 @@ func (n *Node) avoided(id uint64) bool {
 	return n.disk.PeerAvoided(id)
 }
 
+// peerStalled reports whether a write has been waiting for seconds at another member.
+func (n *Node) peerStalled(id uint64) bool { return n.disk.PeerStalled(id) }
+
 // diskDelay returns an error if the disk has just been slow enough to keep the node from serving.
 func (n *Node) diskDelay() error {
 	if delay := n.disk.Delay(); delay >= blamedDelay {

@@ -63,6 +63,7 @@ type Monitor struct {
 	delayed delayedParts
 	standby standby
 	avoided []uint64 // the peers that are avoided
+	stalled []uint64 // the peers whose disks are stalled
 }
 
 // syncs sums the syncs since the last step.
@@ -154,7 +155,11 @@ func (m *Monitor) step() {
 	m.report = now
 	probe := idle && (needsProof || m.disk.needsSamples(peers))
 	m.avoided = nil
+	m.stalled = nil
 	for _, p := range peers {
+		if p.Stalled {
+			m.stalled = append(m.stalled, p.ID)
+		}
 		if p.Limps() {
 			m.avoided = append(m.avoided, p.ID)
 		}
@@ -276,4 +281,11 @@ func (m *Monitor) PeerAvoided(id uint64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Contains(m.avoided, id)
+}
+
+// PeerStalled reports whether another node's last report had Report.Stalled set.
+func (m *Monitor) PeerStalled(id uint64) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Contains(m.stalled, id)
 }

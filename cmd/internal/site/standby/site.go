@@ -63,6 +63,8 @@ type Options struct {
 	BackedUp   func(until int64) // a backup contains everything up to this time, in Unix ms
 	LastBackup func() int64      // the newest such time, or 0
 	BackupRuns func(bool)        // that backup continues, or has finished
+
+	PeerStalled func(node uint64) bool // reports whether another node's disk hangs; may be nil
 }
 
 // Node is the node that a Site belongs to.

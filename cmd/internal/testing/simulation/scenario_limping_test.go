@@ -104,6 +104,39 @@ func TestTheStandbyTakesOverFromASiteThatAnswersAndCommitsNothing(t *testing.T) 
 	})
 }
 
+func TestTheStandbyTakesOverAlthoughTheSystemLeaderHasNoReplicaOfTheGroupThatHangs(t *testing.T) {
+	const hang = 40 * time.Second
+	runCases(t, map[string]int{"the followers' disks hang": 1, "all voters' disks hang": 0}, func(w *World, spared int) {
+		p := addLinkedSites(w, 5, 1, 1).withMemoryStore()
+		p.primary.replaceQuickly()
+		p.start().protect()
+		contact := p.primary.contact()
+		voters := contact.awaitLayout(threeAmong(p.primary.Nodes))[0].Voters
+		stopBalancing(w)
+		system := mustGet[[]api.Group](contact, "/api/groups")[0].Voters
+		if len(system) != 5 {
+			w.Errorf("the system group would lose its quorum too: its voters are %v", system)
+		}
+		var replicas []*Node
+		for _, id := range voters {
+			replicas = append(replicas, p.primary.Nodes[id-1])
+		}
+		makeLeader(p.primary.Nodes[onlyIn(system, voters)[0]-1], 0)
+		makeLeader(replicas[0], 1)
+		p.awaitProtection()
+		client := replicas[0].openClient("")
+		client.declare("classic", "work")
+		client.store("work", "a job")
+		(&Site{Nodes: replicas[spared:]}).hangDisks(hang)
+		began := time.Now()
+		client.send("work", "another job")
+		w.Await("the standby serves", p.standby.contact().admitsClient)
+		w.wantWithin("the failover", time.Since(began), 20*time.Second)
+		wantBodies(p.standby.contact().openClient(""), "work", []string{"a job"})
+		time.Sleep(hang)
+	})
+}
+
 // hangDisks makes every sync of the site's nodes wait for a time, and not only those of the log.
 func (s *Site) hangDisks(length time.Duration) {
 	end := time.Now().Add(length)

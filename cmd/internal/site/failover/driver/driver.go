@@ -55,6 +55,8 @@ type Options struct {
 	Alarmed func() bool
 	// Stalled is the same for failover.Site.Stalled.
 	Stalled func() bool
+	// PeerStalled reports whether the disk of another node of this site hangs. It may be nil.
+	PeerStalled func(node uint64) bool
 	// LevelHeld returns what keeps the cluster at its present feature level.
 	LevelHeld func() string
 	Audit     func(event, text string)

@@ -77,13 +77,18 @@ const stuckAfter = 6 * time.Second
 type waitingCommit struct {
 	index uint64
 	since time.Time
+	// idle is set if this node has no replica, and no reason to assume that entries wait.
+	idle bool
 }
 
 // commits reports whether a primary's group with a commit index makes progress. Heartbeats need no disk, so a site
 // whose disks hang would otherwise keep its role, and serve nobody.
 func (d *Driver) commits(group, index uint64) bool {
+	status := d.o.Groups.Status(group)
 	// A full disk would be full at the standby too.
-	waits := d.o.Groups.Status(group).LastIndex > index && d.o.Groups.ReadOnly() == nil
+	waits := (status.Remote || status.LastIndex > index) && d.o.Groups.ReadOnly() == nil
+	// A node without a replica cannot see the waiting entries, so it goes by the voters' reports of their disks.
+	idle := status.Remote && !d.tooManyDisksHang(status.Voters)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !waits {
@@ -95,10 +100,24 @@ func (d *Driver) commits(group, index uint64) bool {
 	}
 	// A standby whose disks hang too would serve nobody sooner, and the failover would only close the clients.
 	standbyHangs := d.node.Peer.Stalled && d.now()-d.node.PeerAt < d.site.State.Settings.Timeout()
-	if known, ok := d.waiting[group]; !ok || known.index != index || standbyHangs {
-		d.waiting[group] = waitingCommit{index, time.Now()}
+	w, ok := d.waiting[group]
+	if !ok || w.index != index || standbyHangs {
+		w = waitingCommit{index: index, since: time.Now()}
 	}
-	return !d.waiting[group].stuck()
+	w.idle = idle
+	d.waiting[group] = w
+	return !w.stuck()
 }
 
-func (w waitingCommit) stuck() bool { return time.Since(w.since) >= stuckAfter }
+// tooManyDisksHang reports whether the disks of so many voters hang that the others are no majority.
+func (d *Driver) tooManyDisksHang(voters []uint64) bool {
+	hanging := 0
+	for _, id := range voters {
+		if d.o.PeerStalled != nil && d.o.PeerStalled(id) {
+			hanging++
+		}
+	}
+	return hanging > 0 && 2*hanging >= len(voters)
+}
+
+func (w waitingCommit) stuck() bool { return !w.idle && time.Since(w.since) >= stuckAfter }
