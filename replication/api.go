@@ -106,6 +106,8 @@ type Options struct {
 	// Avoided reports whether the node's own balancing must give a peer no leadership. May be nil. Safe
 	// from any goroutine.
 	Avoided func(node uint64) bool
+	// DiskStalled reports whether a peer has said that its disk hangs. May be nil. Safe from any goroutine.
+	DiskStalled func(node uint64) bool
 
 	// Image copies the state machines, at their newest checkpoints or later, into a new directory.
 	// While the cluster has a standby, images of states that the standby has reached are kept in

@@ -20,6 +20,9 @@ type diskWatchdog struct {
 	slowUntil       atomic.Int64  // a time of the node's monotonic clock; see slowFor
 }
 
+// uncommittedFor is how long a leader waits for a commit that hanging disks prevent.
+const uncommittedFor = 10 * time.Second
+
 // slowFor is how long a disk counts as too slow for an election after a write of half an election timeout.
 const slowFor = time.Minute
 
@@ -89,4 +92,43 @@ func (g *Group) tickDisk() {
 		g.unregister(fmt.Sprintf("the node's disk %s for %v", cause, 2*g.env.electionTime()), ErrUnregistered)
 		g.askRegistration()
 	}
+}
+
+// tickCommit deposes a leader that commits nothing because disks hang. Their nodes still answer heartbeats, so Raft would
+// keep the leader, and its node would stay ready and keep its clients waiting. Votes need the disks too, so the group
+// then has no leader until they respond. A standby has no clients to release, and needs its leaders to grant leases.
+func (g *Group) tickCommit() {
+	l := g.lead
+	if g.standby || g.commit != l.commit || g.logEnd().index <= g.commit {
+		l.commit = g.commit
+		l.waitedAt = 0
+		return
+	}
+	if l.waitedAt == 0 {
+		l.waitedAt = g.ticks
+	}
+	waited := time.Duration(g.ticks-l.waitedAt) * g.env.opts.TickInterval
+	if waited >= uncommittedFor && g.someDisksHang() {
+		g.logger.Error("giving up leadership: nothing is committed, because the disks of other voters do not respond", "for", waited)
+		g.enterTerm(g.term + 1)
+	}
+}
+
+// someDisksHang reports whether another voter's disk hangs, but not every voter's. Without the first condition a slow
+// network would cost the group its leader. Without the second, a pause of shared storage would close all clients, and
+// could start a failover to a standby that uses the same storage.
+func (g *Group) someDisksHang() bool {
+	stalled := g.env.opts.DiskStalled
+	if stalled == nil {
+		return false
+	}
+	some, all := false, g.env.diskWatchdog.ticks.Load() >= uint64(g.env.opts.ElectionTicks)
+	for _, id := range g.members.raft.GetVoters() {
+		if id != g.env.self {
+			hangs := stalled(id)
+			some = some || hangs
+			all = all && hangs
+		}
+	}
+	return some && !all
 }

@@ -349,6 +349,7 @@ func (g *Group) tick() {
 	g.tickInquiries()
 	if g.lead != nil {
 		g.tickLead()
+		g.tickCommit()
 	}
 }
 

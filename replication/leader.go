@@ -57,6 +57,9 @@ type leadership struct {
 	tickStamp int64
 	alarm     int64  // the state machine's deadline (Unix ms) for which a timer was last set
 	announced uint64 // 1 + Group.changedAt when bulletins last announced the membership; 0 before that
+
+	commit   uint64 // the commit index at the last tick
+	waitedAt uint64 // the tick since which entries have waited at that commit index; 0 if none waits
 }
 
 // intake tracks the batch that the leader expects next from one incarnation of a node. A new

@@ -66,6 +66,7 @@ func (n *Node) startRaft(listen string) error {
 		PeerGuard:    n.peerGuard,
 		Placed:       n.mover.Placed,
 		Avoided:      n.avoided,
+		DiskStalled:  n.peerStalled,
 		Detours:      func() bool { return feature.RelayedPeers.In(n.mover.Level()) },
 		Memory:       func(group uint64) bool { return n.mover.Class(group) == placement.Memory },
 

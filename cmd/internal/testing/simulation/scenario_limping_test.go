@@ -174,6 +174,65 @@ func TestAPrimaryWhoseDisksHangReleasesItsClientsUnlessTheStandbysHangToo(t *tes
 	})
 }
 
+func TestANodeReleasesItsClientsIfTheDisksOfTheOtherVotersHang(t *testing.T) {
+	const hang = 30 * time.Second
+	type fault struct {
+		hanging  []int // 0 is the leader
+		client   int
+		released bool
+	}
+	faults := map[string]fault{
+		"both followers": {[]int{1, 2}, 0, true}, "the leader and a follower": {[]int{0, 1}, 2, true},
+		"one follower": {[]int{1}, 0, false}, "shared storage": {[]int{0, 1, 2}, 0, false},
+	}
+	runCases(t, faults, func(w *World, f fault) {
+		s := startSiteOfGroups(w, 3, 1)
+		time.Sleep(5 * time.Second)
+		leader := s.awaitLeaderOf(1)
+		nodes := []*Node{leader, leader.neighbour(), leader.neighbour().neighbour()}
+		n := nodes[f.client]
+		client := n.openClient("")
+		client.declare("classic", "work")
+		for _, i := range f.hanging {
+			(&Site{Nodes: nodes[i : i+1]}).hangDisks(hang)
+		}
+		client.send("work", "a job")
+		time.Sleep(15 * time.Second)
+		if client.IsClosed() != f.released {
+			w.Errorf("after 15 seconds, the client is closed: %v", client.IsClosed())
+		}
+		if f.released {
+			w.Must("ask the health checks", errors.Join(n.shows("/health/ready", false), n.shows("/health/active", false)))
+		}
+		time.Sleep(hang)
+		w.AwaitReady()
+		n.storeWork(1)
+	})
+}
+
+func TestALeaderKeepsItsTermWhileItsFollowersDisksAreOnlySlow(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		s := startSiteOfGroups(w, 3, 1)
+		time.Sleep(5 * time.Second)
+		stopBalancing(w)
+		leader := s.awaitLeaderOf(1)
+		client := leader.openClient("")
+		client.declare("classic", "work")
+		_, before := leader.leadersAndTerms()
+		followers := &Site{Nodes: []*Node{leader.neighbour(), leader.neighbour().neighbour()}}
+		followers.delayLogSyncs(7 * time.Second)
+		for range 40 {
+			client.send("work", "a job")
+			time.Sleep(time.Second)
+		}
+		if _, after := leader.leadersAndTerms(); after[1] != before[1] || client.IsClosed() {
+			w.Errorf("the term has gone from %d to %d, and the client is closed: %v", before[1], after[1], client.IsClosed())
+		}
+		followers.delayLogSyncs(0)
+		client.store("work", "a job")
+	})
+}
+
 func TestSlowDisksAtThePrimaryCauseNoFailover(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		p := addLinkedSites(w, 3, 1, 1).withMemoryStore().start().protect()
