@@ -342,6 +342,7 @@ func (l *Link) toProve(i int, positions []wire.Position) (groups []uint64) {
 // response.
 func (l *Link) recordProgress(i int, asked time.Time, a *wire.BeatAnswer) {
 	v := l.shared.view
+	v.avoid(i, a.Avoided)
 	for _, g := range a.Groups {
 		f := l.follower(g.Group)
 		if f == nil {

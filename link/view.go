@@ -23,10 +23,11 @@ const (
 
 // view records the primary's progress in each group, from the answers to reads and heartbeats.
 type view struct {
-	mu     sync.Mutex
-	groups map[uint64]*groupView
-	now    func() time.Time
-	began  time.Time
+	mu      sync.Mutex
+	groups  map[uint64]*groupView
+	avoided map[int]bool // by address: the node's last answer said that it is slow
+	now     func() time.Time
+	began   time.Time
 }
 
 type groupView struct {
@@ -45,7 +46,7 @@ type groupView struct {
 }
 
 func newView(now func() time.Time) *view {
-	return &view{groups: map[uint64]*groupView{}, now: now, began: now()}
+	return &view{groups: map[uint64]*groupView{}, avoided: map[int]bool{}, now: now, began: now()}
 }
 
 func (v *view) group(id uint64) *groupView {
@@ -129,6 +130,13 @@ func (v *view) serves(group uint64, i int, directly bool) {
 	v.group(group).direct[i] = at
 }
 
+// avoid records whether the node at address i is much slower than its peers.
+func (v *view) avoid(i int, avoided bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.avoided[i] = avoided
+}
+
 // nearer returns the address of the most advanced node that answers and has a replica, if the node
 // at address i has none.
 func (v *view) nearer(group uint64, i int) (best int, found bool) {
@@ -210,11 +218,16 @@ func (v *view) behindFor(group, position uint64) time.Duration {
 }
 
 // better returns the primary's most advanced node to read from instead of node i, if the standby
-// has been behind for silentBefore and node i has no new entries for it.
+// has been behind for silentBefore and node i has no new entries for it, or if node i is avoided.
 func (v *view) better(group uint64, i int, position uint64) (int, bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	g := v.group(group)
+	if v.avoided[i] {
+		if best, found := v.faster(g, position); found {
+			return best, true
+		}
+	}
 	next := slices.IndexFunc(g.known, func(s sighting) bool { return s.index > position })
 	if g.byAddress[i] > position || next < 0 || v.now().Sub(g.known[next].at) < silentBefore {
 		return 0, false
@@ -223,6 +236,19 @@ func (v *view) better(group uint64, i int, position uint64) (int, bool) {
 	for at, index := range g.byAddress {
 		if index > position && (!found || index > g.byAddress[best]) {
 			best, found = at, true
+		}
+	}
+	return best, found
+}
+
+// faster returns the most advanced node that answers, has a replica, and is not avoided. It must have the next entry if
+// any node has, or the standby would alternate between it and the avoided node. v.mu is held.
+func (v *view) faster(g *groupView, position uint64) (best int, found bool) {
+	for address, at := range g.direct {
+		index := g.byAddress[address]
+		usable := !v.avoided[address] && v.now().Sub(at) < silentBefore && index >= min(g.limit, position+1)
+		if usable && (!found || index > g.byAddress[best]) {
+			best, found = address, true
 		}
 	}
 	return best, found

@@ -453,6 +453,10 @@ const (
 	// Before: every promotion makes the offsets of all streams jump.
 	// After: they continue in the vhosts that have lost nothing.
 	KeptOffsets Gate = 7
+
+	// Before: a standby keeps reading from a slow node of its primary.
+	// After: that node says in its heartbeats that it is slow, and the standby reads from another.
+	AvoidedSources Gate = 7
 )
 
 // The changes of feature level 7 that concern exact sessions.

@@ -265,6 +265,7 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 		a.Site = s.o.Site()
 	}
 	a.Repairs = s.o.Repairs != nil && s.o.Repairs()
+	a.Avoided = s.o.Avoided != nil && s.o.Avoided()
 	if s.o.LastBackup != nil {
 		a.LastBackup = s.o.LastBackup()
 	}

@@ -104,6 +104,8 @@ type Options struct {
 	Alert func() *wire.Alert
 	// Repairs returns wire.BeatAnswer.Repairs. May be nil.
 	Repairs func() bool
+	// Avoided returns wire.BeatAnswer.Avoided. May be nil.
+	Avoided func() bool
 	// LastBackup returns wire.BeatAnswer.LastBackup. May be nil.
 	LastBackup func() int64
 	// Entrances returns wire.BeatAnswer.Entrances. May be nil.

@@ -123,6 +123,8 @@ type BeatAnswer struct {
 	LastBackup int64 `json:"last_backup,omitempty"`
 	// Entrances is Readiness.Entrances of the answering node, or "".
 	Entrances string `json:"entrances,omitempty"`
+	// Avoided is set while the node is much slower than its peers, so that a standby should read from another.
+	Avoided bool `json:"avoided,omitempty"`
 	// Alert is the worst problem of the answering node; nil for none.
 	Alert *Alert `json:"alert,omitempty"`
 	// Failover is a message of automatic failover, which this package does not interpret.

@@ -184,6 +184,7 @@ func (n *Node) openSite() error {
 		BackupRuns: n.backedUp.SetRunning,
 
 		PeerStalled: n.peerStalled,
+		Avoided:     n.avoidedAsSource,
 	})
 	n.onClose(n.site.Close)
 	n.gate = n.site.Gate()

@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/nodespeed"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -56,6 +57,11 @@ func (n *Node) avoided(id uint64) bool {
 		return n.disk.Report().Limps()
 	}
 	return n.disk.PeerAvoided(id)
+}
+
+// avoidedAsSource reports whether standbys should read from a faster node than this one.
+func (n *Node) avoidedAsSource() bool {
+	return feature.AvoidedSources.In(n.mover.Level()) && n.avoided(n.cfg.NodeID)
 }
 
 // peerStalled reports whether a write has been waiting for seconds at another member.

@@ -27,6 +27,7 @@ func (s *Site) serveLink(addRoutes func(*source.Server)) error {
 	}
 	o.Site = s.o.Name
 	o.Repairs = func() bool { return s.repairs.Load().Waits() }
+	o.Avoided = s.o.Avoided
 	o.LastBackup = s.o.LastBackup
 	o.Entrances = func() string { return s.health.Fitness().Entrances }
 	o.Clients = s.o.Addresses

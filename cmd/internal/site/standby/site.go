@@ -65,6 +65,7 @@ type Options struct {
 	BackupRuns func(bool)        // that backup continues, or has finished
 
 	PeerStalled func(node uint64) bool // reports whether another node's disk hangs; may be nil
+	Avoided     func() bool            // reports whether standbys should read from a faster node; may be nil
 }
 
 // Node is the node that a Site belongs to.

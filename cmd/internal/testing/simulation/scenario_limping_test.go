@@ -284,6 +284,30 @@ func TestLeadersAndSidecarsLeaveANodeWithANarrowLink(t *testing.T) {
 	})
 }
 
+func TestTheStandbyLeavesANodeWithANarrowLink(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		p := addLinkedSites(w, 3, 1, 1).withMemoryStore().start().protect()
+		standby := p.standby.contact()
+		source := mustGet[api.Link](standby, "/api/link").Groups[1].SourceNode
+		slow := p.primary.Nodes[slices.Index(p.primary.LinkAddresses(), source)]
+		stopBalancing(w)
+		healthy := slow.neighbour()
+		makeLeader(slow, 1) // so that it has data for all other nodes, which then find it slow
+		client := healthy.openClient("")
+		client.declare("classic", "work")
+		for _, peer := range append(peersOf(slow), standby.Name) {
+			w.Cleanup(w.Network.LimitBandwidth(slow.Name, peer, 16<<10))
+		}
+		body := strings.Repeat("x", 4000)
+		for began := time.Now(); time.Since(began) < slowDiskBound; time.Sleep(50 * time.Millisecond) {
+			client.store("work", body)
+		}
+		began := time.Now()
+		client.store("work", body)
+		w.wantWithin("a confirm at a healthy node", time.Since(began), 50*time.Millisecond)
+	})
+}
+
 func TestTheStatusNamesASlowStandbyButNotItsDistance(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		p := addLinkedSites(w, 1, 1, 1).withMemoryStore().start().protect()
