@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -216,10 +217,11 @@ func TestRabbitMQsTLSVersionsLimitTheAdminPortDuringARejoin(t *testing.T) {
 	cfg := config.Config{Admin: "127.0.0.1:0", AdminTLSCert: files.Cert, AdminTLSKey: files.Key}
 	cfg.RabbitMQ.Translated = &rabbitkeys.Result{OnlyTLS13: []string{"admin-tls-cert"}}
 	p := &waitingPort{o: &Options{Config: cfg, Logger: slog.New(slog.DiscardHandler)}}
-	l, err := p.listen()
+	secure, err := p.adminTLS()
 	succeed(t, err)
-	p.serving.Go(func() { _ = p.server.Serve(l) })
-	defer p.close()
+	l, err := net.Listen("tcp", cfg.Admin)
+	succeed(t, err)
+	defer p.serve(l, &p.handler, secure)()
 	for version, want := range map[uint16]bool{tls.VersionTLS12: false, tls.VersionTLS13: true} {
 		c, err := tls.Dial("tcp", l.Addr().String(), &tls.Config{RootCAs: ca.Pool(), ServerName: "localhost", MaxVersion: version})
 		if err == nil {

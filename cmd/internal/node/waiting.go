@@ -31,13 +31,7 @@ func (p *waitingPort) explain(reason string) {
 		return
 	}
 	cfg := &p.o.Config
-	var secure *tls.Config
-	var err error
-	if cfg.AdminTLSCert != "" {
-		if secure, err = certs.Server(certs.Files{Cert: cfg.AdminTLSCert, Key: cfg.AdminTLSKey}, p.o.Logger); err == nil {
-			restrictTLS(cfg, "admin-tls-cert", secure)
-		}
-	}
+	secure, err := p.adminTLS()
 	if err == nil {
 		err = p.open(cfg.Admin, admin.Below(cfg.PathPrefix(), &p.handler), secure)
 	}
@@ -45,6 +39,17 @@ func (p *waitingPort) explain(reason string) {
 	if err = errors.Join(err, p.open(cfg.Metrics, &p.handler, nil)); err != nil { // the start reports it again, and fails
 		p.o.Logger.Warn("cannot open the admin port or the metrics port", "error", err)
 	}
+}
+
+func (p *waitingPort) adminTLS() (secure *tls.Config, err error) {
+	cfg := &p.o.Config
+	if cfg.AdminTLSCert == "" {
+		return nil, nil
+	}
+	if secure, err = certs.Server(certs.Files{Cert: cfg.AdminTLSCert, Key: cfg.AdminTLSKey}, p.o.Logger); err == nil {
+		restrictTLS(cfg, "admin-tls-cert", secure)
+	}
+	return secure, err
 }
 
 func (p *waitingPort) open(address string, h http.Handler, secure *tls.Config) error {

@@ -91,7 +91,7 @@ func TestTheMessagesOfATransactionAreNeverMixed(t *testing.T) {
 				_ = p.c.Close()
 				results = append(results, s.removeQueues())
 			}
-			if results[0] != results[1] || strings.Contains(results[0], "plain: 2 ") != commits {
+			if results[0] != results[1] || strings.Contains(results[0], "MessageCount:2") != commits {
 				s.Errorf("with %d bytes inside a large message, directly: %s\nthrough the sidecar: %s", size, results[0], results[1])
 			}
 		}

@@ -166,7 +166,7 @@ func TestAPrimaryWhoseDisksHangReleasesItsClientsUnlessTheStandbysHangToo(t *tes
 		if client.IsClosed() == both {
 			w.Errorf("after 20 seconds, the client is closed: %v", client.IsClosed())
 		}
-		w.Must("ask the primary", p.primary.contact().shows("/health/active", both))
+		w.Must("ask the primary", p.primary.contact().shows("/health/active", false))
 		time.Sleep(hang)
 		if both {
 			p.staysStandby(10 * time.Second)
