@@ -17,6 +17,7 @@ const (
 	ProblemReplicaBehind = "replica-behind"
 	ProblemFewReplicas   = "too-few-replicas"
 	ProblemUnpromoted    = "node-not-promoted"
+	ProblemSharedHost    = "shared-host"
 	ProblemTwoVoters     = "two-nodes"
 	ProblemRuleUnmet     = "rule-unmet"
 	ProblemMoveStuck     = "move-stuck"

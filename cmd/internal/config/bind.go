@@ -58,6 +58,8 @@ func (c *Config) bindCluster(f *pflag.FlagSet) {
 	f.StringVar(&c.Join, "join", c.Join, "admin URLs of a cluster to join as a learner, URL,...; authenticates as --default-user and retries for two minutes. With --cluster, only a node that is not an initial member, or was removed, joins; it becomes a voter automatically")
 	f.IntVar(&c.Groups, "groups", c.Groups, "number of Raft groups for vhosts at the first start, 1 to 64; 'groups add' makes more")
 	f.StringVar(&c.Role, "role", c.Role, "replica, or proxy for a node that serves clients and holds no messages; a proxy requires --join")
+	f.StringVar(&c.HostName, "host-name", c.HostName,
+		"name of the host on which this node's container or virtual machine runs; replicas that share one are a problem")
 	f.StringVar(&c.Zone, "zone", c.Zone, "failure domain of this node, such as a rack or an availability zone; a group's replicas are spread over zones")
 	f.IntVar(&c.Weight, "weight", c.Weight, "this node's share of replicas and leaders relative to the other nodes, 1 to 1000")
 	f.Float64Var(&c.ReplaceAfterSeconds, "replace-after-seconds", c.ReplaceAfterSeconds,

@@ -119,6 +119,7 @@ type Config struct {
 
 	Role                string  `yaml:"role" as:"choice"`
 	Zone                string  `yaml:"zone"` // "" is a zone of its own
+	HostName            string  `yaml:"host-name"`
 	Weight              int     `yaml:"weight"`
 	ReplaceAfterSeconds float64 `yaml:"replace-after-seconds" as:"seconds"`
 

@@ -140,6 +140,7 @@ func TestAPrintedConfigurationReadsBackAsTheSame(t *testing.T) {
 		LinkFenceTokenFile:  "ft",
 		LinkHoldSeconds:     1.25,
 		LinkHoldDiskPercent: 7,
+		HostName:            "host-1",
 		SiteName:            "london",
 		HistoryHours:        1.5,
 		HistoryBytes:        9,

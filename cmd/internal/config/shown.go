@@ -17,7 +17,7 @@ var (
 	publicKinds = strings.Fields("choice sampling address addresses listener optional members networks backends hosts floors names origins sites")
 	publicNames = strings.Fields(`zone site-name default-user default-vhost event-exchange-vhost admin-path-prefix ldap-bind-dn
 		auth-http-tls-server-name mqtt-vhost mqtt-exchange mqtt-anonymous-user stomp-vhost stomp-topic-exchange stomp-anonymous-user
-		web-mqtt-path web-stomp-path replication-on-loss backup-s3-region restore-at restore-backup recover-from`)
+		web-mqtt-path web-stomp-path replication-on-loss backup-s3-region restore-at restore-backup recover-from host-name`)
 	urlKinds  = strings.Fields("url urls ldap-urls listeners")
 	urlNames  = strings.Fields("witness backup-to restore-from")
 	pathKinds = strings.Fields("path tokens")
@@ -28,7 +28,7 @@ var (
 var (
 	individualKinds = strings.Fields("path tokens address listener optional listeners")
 	individualNames = strings.Fields(`node-id zone weight role cluster join groups standby link-seed link-source default-user default-pass
-		default-vhost skip-refused encryption-key-command`)
+		default-vhost skip-refused encryption-key-command host-name`)
 )
 
 // setting is a field of a Config.

@@ -195,6 +195,9 @@ func (c Config) checkPlacement(f *Faults) {
 	if err := placement.CheckZone(c.Zone); c.Zone != "" && err != nil {
 		f.add("zone", "%v", err)
 	}
+	if strings.ContainsFunc(c.HostName, func(r rune) bool { return r <= ' ' || r > '~' }) || len(c.HostName) > 253 {
+		f.add("host-name", "must be a name of at most 253 ASCII characters without spaces")
+	}
 	if c.Weight < 1 || c.Weight > weightMax {
 		f.add("weight", "%d is out of range: expected 1 to %d; for a node without replicas use --role proxy", c.Weight, weightMax)
 	}

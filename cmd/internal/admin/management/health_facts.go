@@ -162,6 +162,7 @@ func (h *Health) memberFacts() health.Cluster {
 	}
 	f.Fence = h.o.Groups.Link(groups.System).Fence  // after Ready: a node without a lease becomes ready when it is fenced
 	f.Standby = f.Standby || h.o.Groups.IsStandby() // a starting node may have been ready as a standby
+	f.Host = h.o.Config.HostName
 	f.DiskSpeed = h.o.Disk.Report()
 	f.IncompleteReplicas = complete.Missing(h.o.Groups)
 	f.Unusable = complete.MissingOrDamaged(h.o.Groups, h.o.Damage)

@@ -32,7 +32,7 @@ type Verdict struct {
 var rules = []func(*Facts) []api.Problem{
 	excludedNodes, unreachableNodes, partitions, leaderlessGroups, unreadyNodes, incomingSnapshots,
 	groupsWithoutQuorum, missingReplicas, unpromotedNodes, unmetRules, stuckMoves, blockedDrains, lostWrites,
-	stuckVhostMoves, vhostsWithoutData, incompleteReplicas,
+	stuckVhostMoves, vhostsWithoutData, incompleteReplicas, sharedHosts,
 	stoppedGroups, stalledGroups, shortages, fillingResources, slowDisk, slowParts,
 	damagedFiles, unreadableFiles, damagedStreams, recentPanics, failingTasks,
 	skewedClocks, driftedTime, misaddressedNode, plainPort, defaultUser, expiringCertificates, mixedVersions,
@@ -241,6 +241,7 @@ func (c *Cluster) Report(now time.Time, findings []api.Problem, age time.Duratio
 		Silence:  map[uint64]float64{},
 	}
 	r.Encrypted = c.Encrypted
+	r.Host = c.Host
 	r.IncompleteReplicas = c.IncompleteReplicas
 	r.Unusable = c.Unusable
 	r.DiskSpeed = c.DiskSpeed

@@ -242,6 +242,10 @@ var states = append(placementStates, []state{
 	{"panic", "boom", changes{func(f *Facts) {
 		f.Panics = map[panics.Scope]panics.Summary{panics.Task: {Count: 1, Last: start, Value: "boom"}}
 	}}},
+	{"shared-host", "understudy@1 and understudy@3 share the host a", changes{func(f *Facts) {
+		f.Host, f.Members[1].Report.Host, f.Members[2].Report.Host = "a", "b", "a"
+		f.Groups[0].Voters = []uint64{1, 2, 3}
+	}}},
 	{"clock-skew", "understudy@3", changes{func(f *Facts) { f.Clocks.Nodes = map[uint64]time.Duration{1: 0, 2: 0, 3: time.Hour} }}},
 	{"cluster-time", "1h0m0s ahead", changes{func(f *Facts) { f.Clocks = Clocks{map[uint64]time.Duration{1: 0, 2: 0}, time.Hour} }}},
 	{"peer-address", "--peer 10.0.0.1:1", changes{func(f *Facts) { f.Members[0].Address, f.Port.Listen = "10.0.0.1:1", "10.0.0.1:2" }}},

@@ -84,6 +84,7 @@ type Facts struct {
 type Cluster struct {
 	Self     uint64
 	Version  string
+	Host     string // the setting host-name
 	NotReady string // why this node is not ready; empty if it is
 	// Incomplete says why this node lacks the peers that it should have; empty if it has them.
 	Incomplete string
@@ -279,6 +280,8 @@ type Report struct {
 	Findings []api.Problem      `json:"findings,omitempty"`
 	// IncompleteReplicas are the node's replicas that do not count as copies.
 	IncompleteReplicas []api.IncompleteReplica `json:"incomplete_replicas,omitempty"`
+	// Host is the sender's setting host-name.
+	Host string `json:"host,omitempty"`
 	// Encrypted is true if the sender encrypts new files.
 	Encrypted bool `json:"encrypted,omitempty"`
 	// Fenced are the addresses at which a former primary has confirmed its fence. Only the leader

@@ -89,6 +89,7 @@ var kinds = map[string]kind{
 	api.ProblemFewReplicas:  {delay: 8 * time.Second, ownView: true, relayed: true},
 	api.ProblemUnpromoted:   {delay: 5 * time.Second, ownView: true, acceptable: true},
 	api.ProblemTwoVoters:    {delay: 8 * time.Second, ownView: true, acceptable: true},
+	api.ProblemSharedHost:   {delay: settle, ownView: true, acceptable: true, relayed: true},
 	api.ProblemRuleUnmet:    {delay: settle, ownView: true, acceptable: true},
 	api.ProblemMoveStuck:    {ownView: true},
 	api.ProblemDrainBlocked: {delay: settle, ownView: true},
