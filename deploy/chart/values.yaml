@@ -2,15 +2,37 @@
 image: ""
 imagePullSecrets: [] # such as [{name: registry}] or [registry]
 
-# An existing Secret with the initial password of the user admin under the key `password`.
+# An existing Secret with the files that `understudy deployment write` creates: password, sites-secret,
+# peer-secret, ca.crt, tls.crt and tls.key. It turns on TLS for clients and the admin port, protects the
+# peer port, and closes the plain AMQP port. Settings can name any of its keys as /etc/understudy/secret/KEY.
+secret: ""
+
+# One or two sites, the same list at both. It requires secret, and the same release name at both sites.
+# Pod N of a site is reached from other clusters as RELEASE-N.DOMAIN, and any ready pod as DOMAIN. Example:
+#   sites: [{name: east, domain: east.example.com}, {name: west, domain: west.example.com}]
+# If the sites differ in the value nodes, give each entry its own nodes. A single site needs no domain.
+sites: []
+siteName: "" # the site of this release
+
+# The Services behind the names of this site's domain. Each has its name in an annotation for ExternalDNS.
+expose:
+  type: LoadBalancer # ClusterIP, if the clusters share a network or a service mesh
+  annotations: {} # such as the one with which your cloud keeps a load balancer private
+  sourceRanges: [] # the networks that may connect, such as [10.0.0.0/8]; empty allows all
+  loadBalancerClass: ""
+
+# Without secret: an existing Secret with the initial password of the user admin under the key `password`.
 passwordSecret: ""
 
 # The number of initial members: 1, 3 or 5. Do not change it after the first install.
 nodes: 3
 
-# Additional nodes. They join as admin, with the password in passwordSecret, and take their share of
-# the replicas.
+# Additional nodes. They join by themselves, and take their share of the replicas.
 moreNodes: 0
+
+# Whether no two nodes may run on one host. Unset, it is true with secret and false without. With false the
+# scheduler only prefers separate hosts, and the nodes report the problem shared-host if it has not found any.
+separateHosts: null
 
 # Spreads the nodes over the hosts' zones, and gives each node its zone, so that a group's replicas are
 # in different ones.
@@ -49,7 +71,14 @@ networkPolicy:
 # The metrics port exposes all queue names without a password. The Service RELEASE-nodes always has it.
 metricsOnClientService: false
 
-# Replication to a second release at another site. It requires tls.nodeSecret, with one CA for both.
+# Objects for the Prometheus operator. Also allow its namespace in networkPolicy.metricsFrom.
+monitoring:
+  serviceMonitor: false
+  rules: false # the alerts; one release for each Prometheus is enough
+  labels: {} # those by which your Prometheus selects these objects
+
+# Without sites: replication to a second release at another site.
+# It requires tls.nodeSecret, with one CA for both.
 replication:
   otherSite: [] # the link addresses of all its nodes, such as [mq-1.mq-nodes.apps.svc.west.example:7500]
   tokenSecret: "" # a Secret with a long random string under the key `token`, the same at both sites
@@ -61,7 +90,7 @@ replication:
 encryption:
   secret: "" # an existing Secret with the output of `understudy encryption generate-key` under the key `keys`
 
-# A continuous backup. It requires tls.nodeSecret.
+# Without sites: a continuous backup by a pod of its own. It requires tls.nodeSecret.
 backup:
   to: "" # s3://BUCKET/PATH, or /backup with a claim; empty disables the backup
   tokenSecret: "" # a Secret with a long random string under the key `token`
@@ -84,11 +113,24 @@ extraSecrets: {}
 settings: {}
 
 volume:
-  size: 10Gi
+  size: 10Gi # to raise it later, follow "Enlarge the volumes" in README.md
   storageClass: "" # empty uses the default storage class
 
 resources:
   requests: {cpu: 500m, memory: 1Gi}
   limits: {memory: 2Gi}
+
+# Settings of all pods, as Kubernetes defines them.
+podAnnotations: {}
+podLabels: {}
+nodeSelector: {}
+nodeAffinity: {}
+tolerations: []
+priorityClassName: ""
+serviceAccountName: "" # an existing one, such as for a cloud role; the pods do not use the Kubernetes API
+# If not empty, this replaces the default, which runs as user 10001. Where the platform assigns the user:
+#   podSecurityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
+podSecurityContext: {}
+extraEnv: [] # more variables for the nodes, such as [{name: HTTPS_PROXY, value: "http://proxy:3128"}]
 
 clusterDomain: cluster.local

@@ -76,6 +76,15 @@ func Run(dir, name string, args ...string) error {
 	return nil
 }
 
+// Conda returns the directory with the programs of packages (name=version) from conda-forge.
+func Conda(t testing.TB, key string, packages ...string) string {
+	t.Helper()
+	return filepath.Join(Install(t, key, func(dir string) error {
+		create := []string{"create", "-y", "-q", "-p", filepath.Join(dir, "env"), "-c", "conda-forge"}
+		return Run(dir, "micromamba", append(create, packages...)...)
+	}), "env", "bin")
+}
+
 // Python returns a client that runs the .py files in the directory programs of the test's package,
 // with the packages (name==version) and what they depend on in a virtual environment.
 func Python(t testing.TB, key string, packages ...string) Client {

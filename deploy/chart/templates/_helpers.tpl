@@ -1,7 +1,22 @@
 {{/* The pod settings of the nodes and the backup. They satisfy the restricted Pod Security Standard. */}}
 {{- define "understudy.pod" -}}
 enableServiceLinks: false # the variables of a release named "understudy" would be read as settings
-securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
+{{- with .Values.podSecurityContext }}
+securityContext: {{ toJson . }}
+{{- else }}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+{{- end }}
+{{- range $field := list "nodeSelector" "tolerations" "priorityClassName" "serviceAccountName" }}
+{{- with get $.Values $field }}
+{{ $field }}: {{ toJson . }}
+{{- end }}
+{{- end }}
 {{- with .Values.imagePullSecrets }}
 imagePullSecrets:
   {{- range kindIs "slice" . | ternary . (list .) }}
@@ -10,14 +25,42 @@ imagePullSecrets:
 {{- end }}
 {{- end }}
 
+{{/* The metadata of a pod. The argument is a list of the chart's context and the pod's own labels, which win. */}}
+{{- define "understudy.podMetadata" -}}
+{{- $values := (first .).Values -}}
+labels: {{ merge (printf "{%s}" (last .) | fromYaml) ($values.podLabels | default dict) | toJson }}
+{{- with $values.podAnnotations }}
+annotations: {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* The domain under which this site is reached from other clusters, or nothing. */}}
+{{- define "understudy.siteDomain" -}}
+{{ range .Values.sites }}{{ if eq .name $.Values.siteName }}{{ .domain | default "" }}{{ end }}{{ end }}
+{{- end }}
+
+{{/* The setting sites. A site lists its own nodes by their internal names, which need no load balancer. */}}
+{{- define "understudy.sites" -}}
+{{- $internal := printf "%s-nodes.%s.svc.%s" .Release.Name .Release.Namespace .Values.clusterDomain }}
+{{- $nodes := list }}
+{{- range $site := .Values.sites }}
+{{- $own := eq $site.name $.Values.siteName }}
+{{- range until (int ($site.nodes | default $.Values.nodes)) }}
+{{- $nodes = append $nodes (printf "%s=%s-%d.%s:7500" $site.name $.Release.Name (add1 .) ($own | ternary $internal $site.domain)) }}
+{{- end }}
+{{- end }}
+{{- join "," $nodes }}
+{{- end }}
+
 {{/* A value as text. Helm reads numbers as floats, and would print 67108864 as 6.7108864e+07. */}}
 {{- define "understudy.text" -}}
 {{ kindIs "string" . | ternary . (toJson .) }}
 {{- end }}
 
-{{/* Not empty if the settings turn the plain AMQP port off. YAML reads an unquoted off as false. */}}
+{{/* Not empty if the plain AMQP port is off, which is the default with secret. YAML reads an unquoted off as false. */}}
 {{- define "understudy.onlyTLS" -}}
-{{ if has (.Values.settings | default dict | dig "amqp" "on" | toString | lower) (list "off" "false" "no" "none" "") }}true{{ end }}
+{{- $amqp := .Values.settings | default dict | dig "amqp" (empty .Values.secret | ternary "on" "off") -}}
+{{ if has ($amqp | toString | lower) (list "off" "false" "no" "none" "") }}true{{ end }}
 {{- end }}
 
 {{/* A YAML map from each listener for MQTT or STOMP that the settings turn on to its port. */}}

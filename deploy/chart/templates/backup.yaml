@@ -12,9 +12,13 @@ spec:
     matchLabels: {app.kubernetes.io/name: understudy-backup, app.kubernetes.io/instance: {{ $name }}}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: understudy-backup, app.kubernetes.io/instance: {{ $name }}}
+      {{- $labels := printf "app.kubernetes.io/name: understudy-backup, app.kubernetes.io/instance: %s" $name }}
+      {{- include "understudy.podMetadata" (list . $labels) | nindent 6 }}
     spec:
       {{- include "understudy.pod" . | nindent 6 }}
+      {{- with .Values.nodeAffinity }}
+      affinity: {nodeAffinity: {{ toJson . }}}
+      {{- end }}
       containers:
         - name: backup
           image: {{ quote .Values.image }}

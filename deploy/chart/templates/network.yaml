@@ -11,7 +11,7 @@ spec:
     matchLabels: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}}
   policyTypes: [Ingress]
   ingress:
-    - ports: [{port: 7400}]
+    - ports: [{port: 7400}, {port: 7500}, {port: 15672}]
       from:
         - podSelector:
             matchLabels: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}}

@@ -1,6 +1,11 @@
 {{- $name := .Release.Name }}
 {{- $domain := printf "%s-nodes.%s.svc.%s" $name .Release.Namespace .Values.clusterDomain }}
-{{- $password := required "passwordSecret: name a Secret with the initial password of admin under the key password" .Values.passwordSecret }}
+{{- /* The volume with a file is that of its own Secret, if there is one, and otherwise that of secret. */}}
+{{- $common := empty .Values.secret | ternary "" "secret" }}
+{{- $password := empty .Values.passwordSecret | ternary $common "password" }}
+{{- $client := empty .Values.tls.clientSecret | ternary $common "client" }}
+{{- $admin := empty .Values.tls.adminSecret | ternary $common "admin" }}
+{{- $_ := required "passwordSecret: name a Secret with the initial password of admin under the key password, or set secret" $password }}
 {{- $pair := .Values.replication | default dict }}
 {{- if or $pair.otherSite $pair.standby $pair.witness }}
 {{- $_ := required "replication.otherSite: list the link addresses of the other site's nodes" (join "," $pair.otherSite) }}
@@ -8,10 +13,11 @@
 {{- $_ := required "tls.nodeSecret: name a Secret with the nodes' certificate, because the sites connect over TLS" .Values.tls.nodeSecret }}
 {{- end }}
 {{- if include "understudy.onlyTLS" . }}
-{{- $_ := required "tls.clientSecret: name a Secret with the certificate for clients, because settings.amqp is off" .Values.tls.clientSecret }}
+{{- $_ := required "tls.clientSecret: name a Secret with the certificate for clients, because settings.amqp is off" $client }}
 {{- end }}
 {{- $keys := (.Values.encryption | default dict).secret }}
-{{- $secrets := dict "encryption" $keys "password" $password "client" .Values.tls.clientSecret "node" .Values.tls.nodeSecret "admin" .Values.tls.adminSecret "token" .Values.backup.tokenSecret "pair" $pair.tokenSecret "witness" $pair.witnessSecret }}
+{{- $secrets := dict "encryption" $keys "password" .Values.passwordSecret "client" .Values.tls.clientSecret "node" .Values.tls.nodeSecret "admin" .Values.tls.adminSecret "token" .Values.backup.tokenSecret "pair" $pair.tokenSecret "witness" $pair.witnessSecret }}
+{{- with .Values.secret }}{{ $_ := set $secrets "secret" . }}{{ end }}
 {{- range $volume, $secret := .Values.extraSecrets }}
 {{- if or (hasKey $secrets $volume) (eq $volume "data") (not (regexMatch "^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$" $volume)) }}
 {{- fail (printf "extraSecrets: %s is used by the chart or is no volume name; choose another, such as ldap" $volume) }}
@@ -26,6 +32,8 @@
 {{- if and $zones.enabled (not $zones.podLabel) (semverCompare "<1.35.0-0" .Capabilities.KubeVersion.Version) }}
 {{- fail "zones.podLabel: Kubernetes before 1.35 does not label a pod with its zone; name the label that your admission controller sets" }}
 {{- end }}
+{{- /* An installation without secret may have fewer hosts than nodes, or volumes that are bound to one host. */}}
+{{- $separate := kindIs "bool" .Values.separateHosts | ternary .Values.separateHosts (not (empty .Values.secret)) }}
 {{- $proxies := .Values.proxies | default dict }}
 {{- $proxyCount := $proxies.count | default 0 | include "understudy.text" }}
 {{- /* A node that replaces a removed one adds 100 to its ID, so all ordinals stay below 100. */}}
@@ -52,13 +60,23 @@ spec:
     matchLabels: { {{- $labels -}} }
   template:
     metadata:
-      labels: { {{- $labels -}} }
+      {{- include "understudy.podMetadata" (list . $labels) | nindent 6 }}
     spec:
       # The wait of the preStop hook, and a minute for the drain (--drain-seconds).
       terminationGracePeriodSeconds: {{ add $wait 60 }}
       {{- include "understudy.pod" . | nindent 6 }}
       affinity:
+        {{- with .Values.nodeAffinity }}
+        nodeAffinity: {{ toJson . }}
+        {{- end }}
         podAntiAffinity:
+          {{- if and $separate (not $proxy) }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}}
+                matchExpressions: [{key: app.kubernetes.io/component, operator: DoesNotExist}]
+          {{- end }}
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
               podAffinityTerm:
@@ -85,17 +103,39 @@ spec:
             - --role=proxy
             {{- end }}
             - --default-user=admin
-            - --default-pass-file=/etc/understudy/password/password
-            - --join=http{{ if .Values.tls.adminSecret }}s{{ end }}://{{ $name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:15672
-            {{- if .Values.tls.adminSecret }}
-            - --admin-tls-cert=/etc/understudy/admin/tls.crt
-            - --admin-tls-key=/etc/understudy/admin/tls.key
-            - --admin-ca=/etc/understudy/admin/ca.crt
+            - --default-pass-file=/etc/understudy/{{ $password }}/password
+            {{- if .Values.sites }}
+            - --site-name={{ .Values.siteName }}
+            - --sites={{ include "understudy.sites" . }}
+            - --sites-secret-file=/etc/understudy/secret/sites-secret
+            - --link=:7500
+            {{- with include "understudy.siteDomain" . }}
+            - --link-advertise=$(POD).{{ . }}:7500
+            - --amqp-advertise=$(POD).{{ . }}:5671
+            {{- else }}
+            - --link-advertise=$(POD).{{ $domain }}:7500
             {{- end }}
-            {{- if .Values.tls.clientSecret }}
+            {{- else }}
+            - --join=http{{ if $admin }}s{{ end }}://{{ $name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:15672
+            {{- with .Values.siteName }}
+            - --site-name={{ . }}
+            {{- end }}
+            {{- end }}
+            {{- if $admin }}
+            - --admin-tls-cert=/etc/understudy/{{ $admin }}/tls.crt
+            - --admin-tls-key=/etc/understudy/{{ $admin }}/tls.key
+            - --admin-ca=/etc/understudy/{{ $admin }}/ca.crt
+            {{- end }}
+            {{- if $client }}
             - --amqps=:5671
-            - --tls-cert=/etc/understudy/client/tls.crt
-            - --tls-key=/etc/understudy/client/tls.key
+            - --tls-cert=/etc/understudy/{{ $client }}/tls.crt
+            - --tls-key=/etc/understudy/{{ $client }}/tls.key
+            {{- end }}
+            {{- if and .Values.secret (include "understudy.onlyTLS" .) }}
+            - --amqp=off
+            {{- end }}
+            {{- if and .Values.secret (not .Values.tls.nodeSecret) (not .Values.peerSecret) }}
+            - --peer-secret-file=/etc/understudy/secret/peer-secret
             {{- end }}
             {{- if .Values.tls.nodeSecret }}
             - --peer-tls-cert=/etc/understudy/node/tls.crt
@@ -138,6 +178,11 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: UNDERSTUDY_NODE_ID
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+            - name: UNDERSTUDY_HOST_NAME
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
             {{- with .Values.peerSecret }}
             - name: UNDERSTUDY_PEER_SECRET
               valueFrom: {secretKeyRef: {name: {{ quote . }}, key: secret}}
@@ -210,6 +255,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-nodes
+  labels: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -229,7 +275,7 @@ spec:
     {{- if not (include "understudy.onlyTLS" .) }}
     - {name: amqp, port: 5672}
     {{- end }}
-    {{- if .Values.tls.clientSecret }}
+    {{- if $client }}
     - {name: amqps, port: 5671}
     {{- end }}
     {{- range $listener, $port := include "understudy.protocolPorts" . | fromYaml }}
@@ -252,7 +298,7 @@ spec:
     {{- if not (include "understudy.onlyTLS" .) }}
     - {name: amqp, port: 5672}
     {{- end }}
-    {{- if .Values.tls.clientSecret }}
+    {{- if $client }}
     - {name: amqps, port: 5671}
     {{- end }}
     {{- range $listener, $port := include "understudy.protocolPorts" . | fromYaml }}

@@ -24,17 +24,10 @@ const chart = "../../../deploy/chart"
 
 const oldestKubernetes = "--kube-version=1.28.0"
 
-// helm runs Helm on the chart with changed values. If Helm is not installed, it is built from its
-// Go module.
+// helm runs Helm on the chart with changed values, and returns its output with any warnings.
 func helm(t *testing.T, change map[string]any, args ...string) (string, error) {
 	t.Helper()
-	program, err := exec.LookPath("helm")
-	if err != nil {
-		const version = "v4.3.2"
-		program = filepath.Join(programs.Install(t, "helm-"+version, func(dir string) error {
-			return programs.Run(dir, "env", "GOBIN="+dir, "go", "install", "helm.sh/helm/v4/cmd/helm@"+version)
-		}), "helm")
-	}
+	program := filepath.Join(programs.Conda(t, "kubectl-1.34.3-helm-4.2.0", "kubernetes-client=1.34.3", "kubernetes-helm=4.2.0"), "helm")
 	values, err := json.Marshal(change)
 	must(t, err)
 	cmd := exec.CommandContext(t.Context(), program, append(args, chart, "--values=-", "--namespace=apps")...)
@@ -43,8 +36,11 @@ func helm(t *testing.T, change map[string]any, args ...string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%w: %s", err, out)
 	}
-	return string(out), nil
+	return linkNotice.ReplaceAllString(string(out), ""), nil
 }
+
+// linkNotice is what Helm prints for the chart's link to the alerts. A release's chart has a copy instead.
+var linkNotice = regexp.MustCompile(`(?m)^.*found symbolic link.*\n`)
 
 func render(t *testing.T, change map[string]any) (string, error) {
 	return helm(t, change, "template", "mq", oldestKubernetes)

@@ -5,7 +5,8 @@
 // user-supplied values.
 //
 // Not guaranteed: the behaviour of a container engine, a kubelet or Kubernetes' controllers. Helm,
-// docker-compose and a real kube-apiserver check only that the files are accepted.
+// docker-compose and a real kube-apiserver check only that the files are accepted. Package kubernetes
+// runs the chart under the controllers.
 //
 // Concurrency: tests run one after the other.
 //

@@ -35,10 +35,7 @@ type apiServer struct {
 const apiToken = "the-tests-administrator"
 
 func startAPIServer(t *testing.T) *apiServer {
-	bin := filepath.Join(programs.Install(t, "kubernetes-1.34.3-etcd-3.4.16", func(dir string) error {
-		return programs.Run(dir, "micromamba", "create", "-y", "-q", "-p", filepath.Join(dir, "env"),
-			"-c", "conda-forge", "kubernetes-server=1.34.3", "etcd=3.4.16")
-	}), "env", "bin")
+	bin := programs.Conda(t, "kubernetes-1.34.3-etcd-3.4.16", "kubernetes-server=1.34.3", "etcd=3.4.16")
 	addresses := loopback.Addresses(t, 3)
 	s := &apiServer{url: "https://" + addresses[0], dir: t.TempDir()}
 	must(t, programs.Run(s.dir, "sh",

@@ -26,10 +26,11 @@ func TestTheExamplesOfASidecarHideTheCrashOfANode(t *testing.T) {
 	}
 	must(t, yaml.Unmarshal(text, &pod))
 	inPod := &service{Command: pod.Spec.Sidecars[0].Args}
+	inPod.replace("--tls-ca=/etc/understudy/ca/ca.crt", "--log-level=info") // product/kubernetes runs it with TLS
 	place(t, map[string]*service{"pod": inPod}, func(name string) string { return name })
 	n := harness.StartNode(t, harness.Options{Args: []string{"--default-user", "admin", "--default-pass", password}})
 	for _, s := range []*service{inPod, services(t, sidecarFile)["sidecar"]} {
-		s.replace("node1:5672,node2:5672,node3:5672", n.AMQP, "understudy:5672", n.AMQP,
+		s.replace("node1:5672,node2:5672,node3:5672", n.AMQP, "amqps://east.example.com:5671,amqps://west.example.com:5671", n.AMQP,
 			"127.0.0.1:5672", s.amqp, ":5672", s.amqp, "127.0.0.1:15693", s.admin, ":15693", s.admin)
 		s.start(t)
 		ch := s.ready(t)
