@@ -98,6 +98,9 @@ func (r *release) write(ctx context.Context, systems, archs []string) (err error
 			}
 		}
 	}
+	if err := errors.Join(r.chart(), r.monitoring()); err != nil {
+		return err
+	}
 	return r.sums()
 }
 

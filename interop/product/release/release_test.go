@@ -61,13 +61,27 @@ func TestTheSameCommitGivesTheSameBytes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if !bytes.Equal(sums[0], sums[1]) || bytes.Count(sums[0], []byte("\n")) != 16 {
+	if !bytes.Equal(sums[0], sums[1]) || bytes.Count(sums[0], []byte("\n")) != 19 {
 		t.Errorf("the same commit gave\n%sand\n%s", sums[0], sums[1])
 	}
 	check := exec.Command("sha256sum", "-c", "SHA256SUMS")
 	check.Dir = made.first
 	if out, err := check.CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
+	}
+}
+
+func TestTheReleaseHasTheChartWithItsVersionAndAlerts(t *testing.T) {
+	alerts, err := os.ReadFile(part(t, made.first, "understudy_"+version+"_alerts.yaml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	part(t, made.first, "understudy_"+version+"_dashboard.json")
+	for name, want := range map[string]string{"Chart.yaml": "\nversion: " + version + "\n", "files/alerts.yaml": string(alerts)} {
+		text, err := exec.Command("tar", "-xOzf", part(t, made.first, "understudy-"+version+".tgz"), "understudy/"+name).Output()
+		if err != nil || !bytes.Contains(text, []byte(want)) {
+			t.Errorf("the chart's %s: %v\n%s", name, err, text)
+		}
 	}
 }
 
