@@ -348,6 +348,7 @@ NEEDS_javav10 := $(NEEDS_java)
 NEEDS_tracing := $(NEEDS_pika) $(NEEDS_amqplib) $(NEEDS_java)
 NEEDS_streams := $(NEEDS_pika) $(NEEDS_java)
 NEEDS_compose := docker-compose:docker-compose openssl:openssl $(NEEDS_pika)
+NEEDS_kubernetes := ip:iproute2 nsenter:util-linux openssl:openssl
 NEEDS_release := python3:python3 rpm:rpm lintian:lintian systemd-analyze:systemd ip:iproute2
 # rabbitmqadmin v2 is built from its crate, as lapin is.
 NEEDS_tools := $(NEEDS_lapin) gcc:gcc /usr/include/stdio.h:libc6-dev check_rabbitmq_server:nagios-plugins-rabbitmq rabbitmqadmin:rabbitmq-server /usr/lib/rabbitmq:rabbitmq-server python3:python3 java:default-jre-headless mvn:maven

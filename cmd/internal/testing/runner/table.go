@@ -156,7 +156,7 @@ func singleFaults(o options) []suite {
 const interopDirs = `clients/amqp091go clients/goamqp clients/pika clients/amqplib clients/rhea clients/java clients/javav10
 	clients/aiopika clients/kombu clients/php clients/bunny clients/librabbitmq clients/lapin clients/watermill
 	clients/rabbithole clients/proton clients/stomp clients/mqtt rabbitmq/operator product/page product/release product/compose
-	product/samba rabbitmq/migration clients/stacks ` + sharedDirs
+	product/kubernetes product/samba rabbitmq/migration clients/stacks ` + sharedDirs
 
 // otherDirs are test directories that other make targets cover. `make interop` runs one only if
 // CLIENT names it.
