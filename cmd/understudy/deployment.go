@@ -31,6 +31,8 @@ The directory has the CA's key and the first password: keep it private, and keep
 	f := cmd.Flags()
 	f.StringArrayVar(&d.Sites, "site", nil, "a site as NAME=HOST,HOST,HOST; repeat it for the second site, which starts as the standby")
 	f.BoolVar(&d.Kubernetes, "kubernetes", false, "write values for the chart; each --site is then NAME=DOMAIN")
+	f.StringVar(&d.Namespace, "namespace", "default",
+		"with --kubernetes: the namespace of the releases, for their Service's name in the certificate")
 	f.StringSliceVar(&d.Sidecars, "sidecar", nil, "hosts of applications, whose sidecars then serve metrics to Prometheus without TLS")
 	f.StringVar(&d.Witness, "witness", "", "store at a third location, as in the setting witness, or none for manual failover")
 	f.StringVar(&d.WitnessCA, "witness-ca", "", "CA that verifies the witness (PEM; default: the system's CAs)")
@@ -55,7 +57,7 @@ The directory has the CA's key and the first password: keep it private, and keep
 }
 
 func printDeployment(out io.Writer, r deployment.Result) error {
-	next := "install them, as in docs/declared.md"
+	next := "install them, as in docs/declared.md, or docs/install.md for Kubernetes"
 	if r.Renewed {
 		next = "install them again. The secrets are unchanged, and new certificates need no restart"
 	}

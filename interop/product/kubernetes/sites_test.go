@@ -6,8 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -57,34 +55,23 @@ func TestTwoSitesKeepEveryConfirmedMessage(t *testing.T) {
 func deploy(t *testing.T) *deployment {
 	w := newWorld(t, "east", "west")
 	steps := w.blocks(installPage, "Two sites")
-	d := &deployment{world: w, east: w.clusters[0], west: w.clusters[1], install: steps[0]}
+	d := &deployment{world: w, east: w.clusters[0], west: w.clusters[1], install: steps[1]}
 	w.startStores()
-	d.describe()
+	d.describe(steps[0])
 	d.installAt(d.east)
 	d.installAt(d.west)
-	w.await(steps[1], protected)
-	d.login, _, _ = strings.Cut(steps[1], "understudy standby status")
-	w.run(steps[2])
+	w.await(steps[2], protected)
+	d.login, _, _ = strings.Cut(steps[2], "understudy standby status")
+	w.run(steps[3])
 	d.west.startSidecar()
 	d.app = d.west.startApplication(strings.TrimSpace(w.run("cat deployment/secret/password")))
 	return d
 }
 
-// describe writes the Secret's files and the values, as the chart's README specifies them.
-func (d *deployment) describe() {
-	names := "DNS:east.example.com,DNS:*.east.example.com,DNS:west.example.com,DNS:*.west.example.com,DNS:understudy" + serviceDomain
-	d.run(`mkdir -p deployment/secret deployment/east deployment/west
-cd deployment/secret
-for name in password sites-secret peer-secret; do openssl rand -hex 32 >$name; done
-openssl req -x509 -newkey rsa:2048 -days 365 -nodes -subj /CN=ca -keyout ../ca.key -out ca.crt
-openssl req -x509 -newkey rsa:2048 -days 365 -nodes -subj /CN=mq -CA ca.crt -CAkey ../ca.key -keyout tls.key -out tls.crt -addext \
-	'subjectAltName=` + names + `'
-cp ../../stores.crt witness-ca.crt; cp ../../stores.crt s3-ca.crt; cp ../../s3-credentials .`)
-	for _, c := range d.clusters {
-		values := strings.Replace(d.blocks(chartPage, "The Secret and the values")[0], "siteName: east", "siteName: "+c.name, 1)
-		values += "  failover-after: 20s\n" // a busy host must not cause a failover
-		must(d.t, os.WriteFile(filepath.Join(d.dir, "deployment", c.name, "values.yaml"), []byte(values), 0o644))
-	}
+// describe runs the manual's script that writes the Secret's files and the values.
+func (d *deployment) describe(script string) {
+	d.run("cp stores.crt witness-ca.crt; cp stores.crt s3-ca.crt\n" + script)
+	d.run(`sed -i 's/^settings:$/&\n    failover-after: 20s/' deployment/*/values.yaml`) // a busy host must not cause a failover
 }
 
 func (d *deployment) installAt(c *cluster) {

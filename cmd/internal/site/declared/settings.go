@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 )
 
 // The names of the settings' records. They are stored, so they must not change.
@@ -28,12 +29,12 @@ func (s *Service) settings() []setting { return []setting{s.mode(), s.backup(), 
 
 func (s *Service) mode() setting {
 	cfg := s.o.Config
-	x := setting{name: modeName, command: "understudy standby mode " + cfg.ReplicationMode}
+	x := setting{name: modeName, command: "understudy standby mode " + safetext.ShellWord(cfg.ReplicationMode)}
 	if cfg.ReplicationMode == "" {
 		return x
 	}
 	if cfg.ReplicationOnLoss != "" {
-		x.command += " --on-loss '" + cfg.ReplicationOnLoss + "'"
+		x.command += " --on-loss " + safetext.ShellWord(cfg.ReplicationOnLoss)
 	}
 	wanted := cfg.ModeParameter()
 	x.value = json.RawMessage(wanted)

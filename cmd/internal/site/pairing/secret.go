@@ -18,7 +18,7 @@ type Secret struct{ keys Keyring }
 // NewSecret derives the key. The text must be random, because any caller can learn the public key and test guesses.
 func NewSecret(text string) (*Secret, error) {
 	s := new(Secret)
-	seed := sha256.Sum256([]byte("understudy sites\x00" + text))
+	seed := sha256.Sum256([]byte("understudy-sites\x00" + text))
 	return s, s.keys.certify(seed[:])
 }
 

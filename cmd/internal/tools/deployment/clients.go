@@ -6,6 +6,8 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 )
 
 // addresses returns those of a port on all hosts of all sites.
@@ -17,8 +19,6 @@ func (w *writer) addresses(scheme, port string) (list []string) {
 	}
 	return list
 }
-
-func shellWord(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 // addClients adds the files of the sidecars, the command line and Prometheus.
 func (w *writer) addClients() error {
@@ -32,8 +32,9 @@ func (w *writer) addClients() error {
 
 	w.files["operator.env"] = fmt.Appendf(nil,
 		"%sexport UNDERSTUDY_ADMIN_URL=%s\nexport UNDERSTUDY_ADMIN_CA=%s\nexport UNDERSTUDY_USER=%s\n",
-		generated, shellWord(strings.Join(w.addresses("https://", adminPort), ",")), shellWord(filepath.Join(w.path, "ca.crt")),
-		shellWord("admin:"+strings.TrimSpace(string(w.password))))
+		generated, safetext.ShellWord(strings.Join(w.addresses("https://", adminPort), ",")),
+		safetext.ShellWord(filepath.Join(w.path, "ca.crt")),
+		safetext.ShellWord("admin:"+strings.TrimSpace(string(w.password))))
 
 	if !w.Kubernetes { // the chart has a ServiceMonitor
 		w.add("prometheus", map[string][]byte{"prometheus.yml": encode(w.prometheus()), "understudy-ca.crt": authority})

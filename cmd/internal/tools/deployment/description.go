@@ -19,6 +19,7 @@ const None = "none"
 type Description struct {
 	Sites      []string // NAME=HOST,HOST,..., or NAME=DOMAIN for Kubernetes
 	Kubernetes bool
+	Namespace  string   // of the releases
 	Sidecars   []string // the hosts of the applications, for Prometheus
 
 	Witness      string
@@ -82,7 +83,11 @@ func (d *Description) checkSite(s site, earlier []site) error {
 	}
 	_, notIP := netip.ParseAddr(s.hosts[0])
 	switch {
-	case !hostName.MatchString(s.name):
+	case d.Kubernetes && !hostName.MatchString(d.Namespace):
+		return fmt.Errorf("--namespace: %q is not a namespace", d.Namespace)
+	case d.Kubernetes && slices.Contains([]string{secretDirectory, "sidecar", "password", "sites-secret", "peer-secret"}, s.name):
+		return errors.New("the deployment has a file of that name: choose another")
+	case !hostName.MatchString(s.name) || strings.Contains(s.name, "."):
 		return errors.New("a site's name may have lowercase letters, digits and dashes")
 	case slices.ContainsFunc(earlier, func(other site) bool { return other.name == s.name }):
 		return errors.New("it is given twice: list all its hosts in one value, with commas")

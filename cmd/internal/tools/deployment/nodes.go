@@ -21,6 +21,8 @@ const (
 	podFiles  = "/etc/understudy/secret"
 	// release is the name of the chart's release and of its Secret.
 	release = "understudy"
+	// secretDirectory has the files of that Secret.
+	secretDirectory = "secret"
 
 	peerPort           = "7400"
 	linkPort           = "7500"
@@ -42,12 +44,12 @@ func encode(v object) []byte {
 // protection returns the settings that are the same on all nodes. dir has their files.
 func (w *writer) protection(dir string) object {
 	settings := object{}
-	if len(w.sites) > 1 {
+	switch {
+	case w.Witness != "" && w.Witness != None: // it makes the replication synchronous
+		settings["failover"] = config.FailoverAutomatic
+	case len(w.sites) > 1:
 		settings["replication-mode"] = "sync"
 		settings["failover"] = config.FailoverManual
-	}
-	if w.Witness != "" && w.Witness != None {
-		settings["failover"] = config.FailoverAutomatic
 	}
 	for key, value := range map[string]string{
 		"witness": w.Witness, "backup-to": w.BackupTo, "backup-s3-endpoint": w.Store.Endpoint, "backup-s3-region": w.Store.Region,
@@ -81,15 +83,15 @@ func (w *writer) addNodes() error {
 			if err := validate(settings); err != nil {
 				return err
 			}
-			if w.Kubernetes {
-				w.addRelease(s)
-				continue
+			if dir := filepath.Join("hosts", host); !w.Kubernetes {
+				w.addTarget(dir, "first-password", []string{host})
+				w.add(dir, map[string][]byte{"understudy.yaml": encode(settings)})
+				w.targets = append(w.targets, dir)
 			}
-			dir := filepath.Join("hosts", host)
-			w.addTarget(dir, "first-password", []string{host})
-			w.add(dir, map[string][]byte{"understudy.yaml": encode(settings)})
-			w.targets = append(w.targets, dir)
 		}
+	}
+	if w.Kubernetes {
+		w.addReleases()
 	}
 	return w.err
 }
@@ -139,15 +141,18 @@ func validate(settings object) error {
 	return nil
 }
 
-// addRelease adds a site's values for the chart, and the files of its Secret.
-func (w *writer) addRelease(s site) {
+// addReleases adds each site's values for the chart, and the files of the Secret that the sites share.
+func (w *writer) addReleases() {
 	var listed []object
-	for _, each := range w.sites {
-		listed = append(listed, object{"name": each.name, "domain": each.hosts[0]})
+	names := []string{release + "." + w.Namespace + ".svc.cluster.local"}
+	for _, s := range w.sites {
+		listed = append(listed, object{"name": s.name, "domain": s.hosts[0]})
+		names = append(names, s.hosts[0], "*."+s.hosts[0])
 	}
-	dir := filepath.Join("sites", s.name)
-	w.addTarget(filepath.Join(dir, "secret"), "password", []string{s.hosts[0], "*." + s.hosts[0], "localhost", "127.0.0.1"})
-	values := object{"secret": release, "siteName": s.name, "sites": listed, "settings": w.protection(podFiles)}
-	w.add(dir, map[string][]byte{"values.yaml": encode(values)})
-	w.targets = append(w.targets, dir)
+	w.addTarget(secretDirectory, "password", names)
+	for _, s := range w.sites {
+		values := object{"secret": release, "siteName": s.name, "sites": listed, "settings": w.protection(podFiles)}
+		w.add(s.name, map[string][]byte{"values.yaml": encode(values)})
+		w.targets = append(w.targets, s.name)
+	}
 }

@@ -17,7 +17,7 @@ var today = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 func pair() Description {
 	return Description{
 		Sites:   []string{"east=10.0.0.1, A2.example.com,fd00::3", "west=b1,b2,b3"},
-		Witness: "etcd://10.0.2.1:2379/mq", BackupTo: "s3://backups/mq",
+		Witness: "etcd://10.0.2.1:2379/mq", BackupTo: "s3://backups/mq", Namespace: "apps",
 	}
 }
 
@@ -154,12 +154,12 @@ func TestASiteOnKubernetesGetsValuesAndOneSecret(t *testing.T) {
 	d := pair()
 	d.Sites, d.Kubernetes = []string{"east=east.example.com", "west=west.example.com"}, true
 	files := write(t, t.TempDir(), d, today)
-	for _, name := range []string{"west.example.com", "understudy-2.west.example.com"} {
-		if err := verify(files, "sites/west/secret", name, today); err != nil {
+	for _, name := range []string{"west.example.com", "understudy-2.east.example.com", "understudy.apps.svc.cluster.local"} {
+		if err := verify(files, "secret", name, today); err != nil {
 			t.Error(err)
 		}
 	}
-	east, west := files["sites/east/values.yaml"], files["sites/west/values.yaml"]
+	east, west := files["east/values.yaml"], files["west/values.yaml"]
 	if !strings.Contains(east, "failover: automatic") || strings.Replace(east, "siteName: east", "siteName: west", 1) != west {
 		t.Errorf("the values differ in more than the site's name:\n%s\n%s", east, west)
 	}
