@@ -1,7 +1,9 @@
 package endpoint
 
 import (
+	"errors"
 	"io"
+	"os"
 	"time"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -49,6 +51,9 @@ func (c *Conn) writeTurns() (rests bool) {
 		}
 		if err != nil {
 			c.noteBroken(err)
+			if !last {
+				c.awaitRestOfInput(err)
+			}
 			c.end()
 			break
 		}
@@ -57,6 +62,18 @@ func (c *Conn) writeTurns() (rests bool) {
 		}
 	}
 	return false
+}
+
+// awaitRestOfInput discards the output to a client that has gone, until the reader has finished. In a sidecar the reader
+// can be waiting for a node, and closing the socket would lose the presettled messages that it has not read.
+func (c *Conn) awaitRestOfInput(cause error) {
+	if _, remote := c.Session().(remoteSession); !remote || errors.Is(cause, os.ErrDeadlineExceeded) {
+		return
+	}
+	for last := false; !last && !c.isOver(); {
+		<-c.out.wake
+		_, _, last = c.out.Take(nil, nil)
+	}
 }
 
 func (c *Conn) isOver() bool {

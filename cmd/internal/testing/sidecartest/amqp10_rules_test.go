@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -434,5 +435,29 @@ func TestDamagedFramesOfATunnelHarmNoOtherConnection(t *testing.T) {
 				s.Errorf("ann has read a forbidden queue: %+v", d)
 			}
 		}
+	})
+}
+
+func TestMessagesWithTheirOwnAddressesOutliveTheirApplicationInAnOutage(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.bystander().declare("results")
+		o := loginOf("guest", "guest")
+		o.IdleTimeout = 4 * time.Second
+		a := s.application10On(s.connect(s.address), o)
+		anonymous, err := a.NewSender(s.soon(), "", &amqp10.SenderOptions{SettlementMode: new(presettled)})
+		s.must(err)
+		nodetest.Stop(s.T, s.n)
+		for i := range 20 {
+			m := amqp10.NewMessage([]byte(strconv.Itoa(i)))
+			m.Properties = &amqp10.MessageProperties{To: new("/queues/results")}
+			s.must(anonymous.Send(s.soon(), m, nil))
+			time.Sleep(10 * time.Millisecond)
+		}
+		_ = a.socket.Close()
+		time.Sleep(20 * time.Second)
+		s.n = s.start(s.settings)
+		time.Sleep(2 * time.Second)
+		s.wantNumbers("results", 0, 20)
+		s.awaitSessions(0)
 	})
 }

@@ -56,6 +56,7 @@ var outsideGuard = map[string]string{
 	"core/store/retryfs.go":                     "a file system, which passes calls on",
 	"cmd/internal/host/splitfile":               "a file system, which passes calls on",
 	"replication/durable/durable.go":            "passes calls on",
+	"cmd/internal/node/start_declared.go":       "the keys and a marker of an interrupted start, in a directory without data",
 	"internal/diskfault":                        "damages files for tests",
 	"internal/platform/system.go":               "sockets",
 	"cmd/internal/access/audit/audit.go":        "the audit log",

@@ -34,6 +34,7 @@ var unguarded = map[string]string{
 	"cmd/internal/bridge.connect":         "the timer only closes the socket",
 	"cmd/internal/bridge.writeQueued":     "the timer only closes the socket",
 	"cmd/internal/bridge.schedule":        "the timer only signals a channel",
+	"cmd/internal/site/backup.openBucket": "it only closes idle sockets",
 	"cmd/internal/node.Stop":              "the process is ending",
 	"cmd/internal/cluster/occupancy.call": "the loop only calls the function given to newRoll, which is guarded",
 	"replication.run":                     "a panic in raft or in the log's upkeep ends the process; the applier guards the machine",
