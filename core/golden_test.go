@@ -105,7 +105,9 @@ func TestBatchesOfAnnotationsLookAsTheirFormatSays(t *testing.T) {
 func TestPendingKeysLookAsTheirFormatSays(t *testing.T) {
 	c := rowCoder{encoding: true}
 	(&pending{Key: &pendingKey{keyRow{"digest", 300, []uint64{301}, true}, 302, "x", annotationData{Key: "k"}}}).code(&c)
-	golden.Check(t, "testdata/keys.golden", fmt.Sprintf("pending %x\n", c.buf))
+	traced := rowCoder{encoding: true}
+	(&pending{Trace: &pendingTrace{"context", []byte("head")}}).code(&traced)
+	golden.Check(t, "testdata/keys.golden", fmt.Sprintf("pending %x\ntraced %x\n", c.buf, traced.buf))
 }
 
 func TestAttemptsLookAsTheirFormatSays(t *testing.T) {
@@ -165,11 +167,13 @@ func TestRowsLookAsTheirFormatSays(t *testing.T) {
 				x.value.SetZero() // TestDeliveryCountsLookAsTheirFormatSays covers them
 				return true
 			}
-			return strings.HasPrefix(x.name, ".Pending.Key.") || (table == byte(tableDeferred) && slices.Contains(taskFields, x.name))
+			return strings.HasPrefix(x.name, ".Pending.Key.") || strings.HasPrefix(x.name, ".Pending.Trace.") ||
+				(table == byte(tableDeferred) && slices.Contains(taskFields, x.name))
 		})
 		if h, ok := o.(*channel); ok {
-			h.Pending[0].Key = nil // TestPendingKeysLookAsTheirFormatSays covers it
-			h.Void = nil           // TestLeasesLookAsTheirFormatSays covers it
+			h.Pending[0].Key = nil   // TestPendingKeysLookAsTheirFormatSays covers it
+			h.Pending[0].Trace = nil // likewise
+			h.Void = nil             // TestLeasesLookAsTheirFormatSays covers it
 			fields = slices.DeleteFunc(fields, func(x rowField) bool { return strings.HasPrefix(x.name, ".Void.") })
 		}
 		if x, ok := o.(*transcript); ok {
