@@ -61,6 +61,7 @@ func defaultOf(f *pflag.Flag) string {
 // foreign are flags of other programs that the manual names.
 var foreign = []string{
 	"rname", "node", "now", "name", "read-only", "ignore-missing", "from-literal", "set", "enable-feature", "preserve-env",
+	"from-file", "values", "no-block",
 }
 
 var flagInText = regexp.MustCompile(`(?:^|[\s` + "`" + `(])--([a-z][a-z0-9-]*)`)
