@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -93,6 +94,10 @@ var fileSettings = map[string]string{
 	"encryption-key-file":     "master keys",
 }
 
+// untriedFiles are the settings that the node of this test cannot use. An invitation is generated, not edited. The others
+// need a declared deployment, which excludes this node's settings for replication.
+var untriedFiles = []string{"pair-file", "sites-secret-file", "backup-s3-ca", "backup-s3-credentials-file", "restore-identity-file"}
+
 const password = "pä ss#1"
 
 func cleanFiles(t *testing.T) map[string]string {
@@ -124,7 +129,7 @@ func TestEverySettingThatNamesAFileHasItsKind(t *testing.T) {
 	printed := environment{}.ok(t, "serve", "--print-config")
 	for _, m := range regexp.MustCompile(`(?m)^(\S+-(file|cert|key|ca|definitions)): ?(.*)`).FindAllStringSubmatch(printed, -1) {
 		isSwitch := m[3] == "false"
-		if fileSettings[m[1]] == "" && !isSwitch && m[1] != "pair-file" { // an invitation is generated, not edited
+		if fileSettings[m[1]] == "" && !isSwitch && !slices.Contains(untriedFiles, m[1]) {
 			t.Errorf("%s is missing in fileSettings", m[1])
 		}
 	}
