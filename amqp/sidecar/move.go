@@ -30,7 +30,7 @@ func (x *nodes) suggested(w wish, present *node, address string) *node {
 		return nil
 	}
 	if x.all[at].delay > present.delay+nearby {
-		x.startProbe(x.all[at]) // otherwise one slow greeting would rule the node out for good
+		x.startProbe(x.all[at]) // otherwise one slow greeting would exclude the node permanently
 		return nil
 	}
 	return x.all[at]

@@ -18,7 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// peer10 is a client of AMQP 1.0 that writes frames as it is told, and describes those that it gets.
+// peer10 is a client of AMQP 1.0 that writes the frames of a test, and records the frames that it receives.
 type peer10 struct {
 	net.Conn
 	out []byte
