@@ -94,7 +94,9 @@ func (s *Service) invite(r *http.Request) (none api.Invitation, err error) {
 	if err := s.removeFormer(ctx); err != nil {
 		return none, err
 	}
-	s.o.Audit(audit.Event{Event: "invitation", By: by, Peer: r.RemoteAddr, Text: "the empty site " + site})
+	s.o.Audit(audit.Event{
+		Event: "invitation", By: by, Principal: audit.Node, Peer: r.RemoteAddr, Text: "the empty site " + site,
+	})
 	return s.o.Pairing.Invite(ctx, api.NewInvitation{})
 }
 

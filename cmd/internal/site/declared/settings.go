@@ -57,7 +57,7 @@ func (s *Service) failover() setting {
 	after := time.Duration(s.o.Config.FailoverAfter * float64(time.Second))
 	audited := func(event string, err error) error {
 		if err == nil {
-			s.o.Audit(audit.Event{Event: event, By: by})
+			s.o.Audit(audit.Event{Event: event, By: by, Principal: audit.Node})
 		}
 		return err
 	}
