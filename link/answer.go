@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/link/internal/duplex"
@@ -19,6 +20,9 @@ type answer struct {
 	*wire.Reader
 	acks    io.Writer // nil unless the read was upgraded
 	address int       // index of the primary's node; set by the follower
+
+	reportsArrivals bool        // the primary understands duplex.Ack.Receiving
+	arrived         atomic.Bool // bytes have arrived since the last acknowledgement
 
 	in     *bufio.Reader
 	wait   time.Duration // the requested duration of the long poll
@@ -60,16 +64,17 @@ func (c *client) read(ctx context.Context, address string, upgrade bool, q wire.
 // when the answer's context ends.
 func (a *answer) open(r *http.Response) error {
 	context.AfterFunc(a.ctx, func() { _ = r.Body.Close() })
-	body, err := decoded(r)
+	body, err := decoded(r.Header, arriving{r.Body, a})
 	if err != nil {
 		return err
 	}
 	size := 4 << 10
 	if w, ok := r.Body.(io.Writer); ok && r.StatusCode == http.StatusSwitchingProtocols {
 		a.acks = w
+		a.reportsArrivals = r.Header.Get(duplex.ReceivingHeader) != ""
 		size = 64 << 10
 	}
-	a.in = bufio.NewReaderSize(arriving{body, a}, size)
+	a.in = bufio.NewReaderSize(body, size)
 	a.Reader, err = wire.NewReader(a.in)
 	return err
 }
@@ -84,6 +89,7 @@ type arriving struct {
 func (r arriving) Read(b []byte) (int, error) {
 	n, err := r.body.Read(b)
 	if n > 0 {
+		r.answer.arrived.Store(true)
 		r.answer.allowPause(r.answer.pause)
 	}
 	return n, err

@@ -178,11 +178,11 @@ func (c *client) compression() http.Header {
 }
 
 // decoded returns a response's body, decompressed if necessary.
-func decoded(r *http.Response) (io.Reader, error) {
-	if r.Header.Get(duplex.CompressionHeader) == duplex.Zstd {
-		return duplex.Decompress(r.Body)
+func decoded(header http.Header, body io.Reader) (io.Reader, error) {
+	if header.Get(duplex.CompressionHeader) == duplex.Zstd {
+		return duplex.Decompress(body)
 	}
-	return r.Body, nil
+	return body, nil
 }
 
 // caused returns the cause of the context's cancellation if there is one, and otherwise err.

@@ -114,7 +114,7 @@ func (c *client) download(ctx context.Context, address, path string, from, end i
 	if r.StatusCode != http.StatusPartialContent {
 		return fmt.Errorf("%w: the primary does not answer range requests", wire.ErrDamaged)
 	}
-	body, err := decoded(r)
+	body, err := decoded(r.Header, r.Body)
 	for err == nil && from < end {
 		chunk := make([]byte, min(seedChunk, end-from))
 		var n int

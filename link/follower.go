@@ -75,6 +75,8 @@ type follower struct {
 	led    time.Time // when this node was last seen leading the group
 	neared time.Time // when a relay was last left for a node with a replica
 
+	refusals refusals // changes only between two reads
+
 	position  uint64    // the group's replay position at the last check
 	moved     time.Time // when the position was last seen to advance
 	helping   bool      // this node reads from the primary because the leader makes no progress
@@ -150,8 +152,12 @@ func (f *follower) try(ctx context.Context, now Standing) {
 		f.succeeded()
 		return
 	}
-	if p, ok := errors.AsType[*Postponed](err); ok {
-		f.awaitPostponed(ctx, p)
+	postponed, isPostponed := errors.AsType[*Postponed](err)
+	if isPostponed || errors.Is(err, errStalled) || errors.As(err, new(halt)) {
+		f.refusals.add(f.replica.Standing().Position.Index)
+	}
+	if isPostponed {
+		f.awaitPostponed(ctx, postponed)
 		return
 	}
 	if errors.Is(err, errStalled) { // the primary is not at fault

@@ -16,6 +16,8 @@ import (
 const (
 	// ackInterval is the longest pause between the acknowledgements of an idle stream.
 	ackInterval = time.Second
+	// receivingInterval is that pause while an incomplete entry arrives.
+	receivingInterval = 200 * time.Millisecond
 	// watchInterval is how often a stream checks whether it should continue.
 	watchInterval = 2 * idlePause
 )
@@ -82,8 +84,10 @@ func (f *follower) acknowledge(ctx context.Context, a *answer, received *atomic.
 		case now.Sub(movedAt) >= stallTimeout:
 			return errStalled
 		}
-		if at > acked || now.Sub(ackedAt) >= ackInterval {
-			if err := duplex.WriteAck(a.acks, duplex.Ack{Position: s.Position, Level: level}); err != nil {
+		receiving := a.reportsArrivals && a.arrived.Load() && at == last && !f.refusals.repeatedAt(at)
+		if at > acked || now.Sub(ackedAt) >= ackInterval || (receiving && now.Sub(ackedAt) >= receivingInterval) {
+			a.arrived.Store(false)
+			if err := duplex.WriteAck(a.acks, duplex.Ack{Position: s.Position, Level: level, Receiving: receiving}); err != nil {
 				return fmt.Errorf("acknowledging entries to the primary: %w", err)
 			}
 			acked, ackedAt = at, now
@@ -98,3 +102,20 @@ func (f *follower) acknowledge(ctx context.Context, a *answer, received *atomic.
 	}
 	return ctx.Err()
 }
+
+// refusals counts the reads whose entries arrived but were not stored.
+type refusals struct {
+	position uint64
+	count    int
+}
+
+func (r *refusals) add(position uint64) {
+	if position != r.position {
+		*r = refusals{position: position}
+	}
+	r.count++
+}
+
+// repeatedAt reports whether the entry after a position keeps arriving in vain. Its bytes are no progress: on a narrow
+// link, the primary would wait forever for a standby whose disks hang. A single refusal is normal during an election.
+func (r *refusals) repeatedAt(position uint64) bool { return r.position == position && r.count > 1 }

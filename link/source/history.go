@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -22,6 +23,8 @@ const (
 	nearEntries = 16
 	// sentKept is the number of a stream's unacknowledged entries whose hashes are kept.
 	sentKept = 1 << 16
+	// lateAfter is how long an entry may remain unacknowledged before its stream counts as having a backlog.
+	lateAfter = 500 * time.Millisecond
 )
 
 // locate compares a position with the log. It returns 0 if the log cannot be read.
@@ -193,6 +196,16 @@ type sentEntries struct {
 	mu     sync.Mutex
 	last   uint64 // the index of the last hash
 	hashes []uint64
+
+	timed   uint64    // an unacknowledged entry
+	timedAt time.Time // since when that entry has been under way; zero if all are acknowledged
+}
+
+// late reports whether the stream has a backlog.
+func (s *sentEntries) late() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.timedAt.IsZero() && time.Since(s.timedAt) >= lateAfter
 }
 
 // add records the next position.
@@ -204,6 +217,10 @@ func (s *sentEntries) add(at entry.Position) {
 	}
 	s.hashes = append(s.hashes, at.Hash)
 	s.last = at.Index
+	if s.timedAt.IsZero() {
+		s.timed = at.Index
+		s.timedAt = time.Now()
+	}
 }
 
 // acknowledge reports whether a position is known to have been sent, or known not to have been.
@@ -212,6 +229,12 @@ func (s *sentEntries) acknowledge(at entry.Position) (sent, foreign bool) {
 	defer s.mu.Unlock()
 	if at.Index > s.last {
 		return false, true
+	}
+	if at.Index == s.last {
+		s.timedAt = time.Time{}
+	} else if at.Index >= s.timed {
+		s.timed = s.last
+		s.timedAt = time.Now()
 	}
 	if s.last-at.Index >= uint64(len(s.hashes)) {
 		return false, false

@@ -116,18 +116,30 @@ func (x *stream) serve(acks io.Reader) {
 	}
 }
 
+// backlogNotes is implemented by a Notes that tells a slow standby from a lost one.
+type backlogNotes interface {
+	// CatchingUp records that a standby has received or stored more of a backlog. It must not block.
+	CatchingUp(reader string)
+}
+
 // receiveAcks records the reader's positions until the connection fails. An acknowledgement
 // releases confirms, so one for an entry that was not sent ends the stream.
 func (x *stream) receiveAcks(r io.Reader, q wire.ReadRequest) {
-	for {
+	notes, wanted := x.server.o.Notes.(backlogNotes)
+	for acked := q.After.Index; ; {
 		ack, err := duplex.ReadAck(r)
 		if err != nil {
 			return
 		}
+		late := x.sent.late()
 		sent, foreign := x.sent.acknowledge(ack.Position)
 		if foreign {
 			return
 		}
+		if wanted && late && (ack.Receiving || ack.Index > acked) {
+			notes.CatchingUp(q.Reader)
+		}
+		acked = max(acked, ack.Index)
 		_ = x.conn.SetDeadline(time.Now().Add(ackTimeout))
 		if sent {
 			x.server.note(q.Reader, q.Standby, ack.Level, []wire.Position{{Group: q.After.Group, Position: ack.Position}})
@@ -175,7 +187,8 @@ func (x *stream) send(ctx context.Context) error {
 // accept confirms the HTTP upgrade to a stream. It returns the writer for the responses, and a
 // function that flushes them.
 func (x *stream) accept() (out io.Writer, flush func() error, err error) {
-	response := "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: " + duplex.Protocol + "\r\n"
+	response := "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: " + duplex.Protocol + "\r\n" +
+		duplex.ReceivingHeader + ": yes\r\n"
 	w := bufio.NewWriterSize(x.conn, 64<<10)
 	if !asksForCompression(x.request) {
 		_, err = w.WriteString(response + "\r\n")

@@ -3,6 +3,7 @@ package gate
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -83,9 +84,33 @@ func (g *group) lag(now time.Time) time.Duration {
 	return now.Sub(g.samples[0].at)
 }
 
-// stuck returns for how long the standby has lacked an entry and stored none. The lag alone must not degrade the gate:
-// any client could then end the synchronous mode with a burst, and a promotion would lose confirmed messages.
-func (g *group) stuck(now time.Time) time.Duration { return min(g.lag(now), now.Sub(g.stored.at)) }
+// stuck returns for how long the standby has lacked an entry, stored none, and not been catching up. The lag alone must
+// not degrade the gate: any client could then end the synchronous mode with a burst, and a promotion would lose
+// confirmed messages.
+func (g *group) stuck(now time.Time) time.Duration {
+	x := g.gate
+	return min(g.lag(now), now.Sub(g.stored.at), x.SinceCatchingUp(g.link.ConfirmsFor), x.SinceCatchingUp(g.rival))
+}
+
+// CatchingUp records that a standby has received or stored a part of a backlog. That is progress for every group, because
+// the groups share the link: one group's burst can keep another group's entries from arriving.
+func (x *Gate) CatchingUp(name string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if s := x.standbys[name]; s != nil {
+		s.catchingUp = x.o.Now()
+	}
+}
+
+// SinceCatchingUp returns the time since the last call of CatchingUp for a standby, or the longest duration.
+func (x *Gate) SinceCatchingUp(name string) time.Duration {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if s := x.standbys[name]; s != nil && !s.catchingUp.IsZero() {
+		return x.o.Now().Sub(s.catchingUp)
+	}
+	return math.MaxInt64
+}
 
 // evaluate returns the state that the gate should have, its synchronous standby, and the reason for
 // a change.

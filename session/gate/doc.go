@@ -17,7 +17,7 @@
 //
 // The replicated state (core.Link) records which standby is synchronous, if any. Decide is called
 // periodically and makes the group's leader propose each change. The first eligible standby to catch up
-// after the policy was set becomes the synchronous one. If it lacks entries and stores none for longer
+// after the policy was set becomes the synchronous one. If it lacks entries and makes no progress for longer
 // than the policy allows, the gate is degraded until it catches up again. Nothing waits before a standby has caught
 // up once. With automatic failover the group's guard (entry.Guard) replaces these proposals, and a
 // vhost without a policy is in mode sync. So is one whose policy the standby does not have yet.

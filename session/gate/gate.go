@@ -56,6 +56,8 @@ type Gate struct {
 type standby struct {
 	covered map[uint64]uint64 // by group, the system group included
 	heard   time.Time
+	// catchingUp is when the standby last received or stored a part of a backlog, in any group.
+	catchingUp time.Time
 }
 
 // group is a data group's gate.

@@ -21,14 +21,26 @@ const Protocol = "understudy-link/2"
 type Ack struct {
 	entry.Position
 	Level uint64 // the feature level that all members of the standby support
+	// Receiving reports that the standby has stored all complete entries, and that bytes have arrived since the last Ack.
+	Receiving bool
 }
 
-const ackBytes = 4*8 + 4
+// ReceivingHeader in the response to an upgrade allows Ack.Receiving. A primary of 0.6.0 or older would read that bit as
+// a part of the feature level.
+const ReceivingHeader = "Understudy-Ack-Receiving"
+
+const (
+	ackBytes     = 4*8 + 4
+	receivingBit = 1 << 63 // in the field of the level
+)
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // WriteAck writes an Ack with its checksum.
 func WriteAck(w io.Writer, a Ack) error {
+	if a.Receiving {
+		a.Level |= receivingBit
+	}
 	b := make([]byte, 0, ackBytes)
 	for _, v := range [...]uint64{a.Index, a.Term, a.Hash, a.Level} {
 		b = binary.LittleEndian.AppendUint64(b, v)
@@ -47,7 +59,11 @@ func ReadAck(r io.Reader) (Ack, error) {
 		return Ack{}, wire.ErrDamaged
 	}
 	field := func(i int) uint64 { return binary.LittleEndian.Uint64(b[8*i:]) }
-	return Ack{Position: entry.Position{Index: field(0), Term: field(1), Hash: field(2)}, Level: field(3)}, nil
+	return Ack{
+		Position:  entry.Position{Index: field(0), Term: field(1), Hash: field(2)},
+		Level:     field(3) &^ receivingBit,
+		Receiving: field(3)&receivingBit != 0,
+	}, nil
 }
 
 // A standby asks for compression of a stream or of a snapshot's bytes by sending CompressionHeader

@@ -158,8 +158,8 @@ type Site struct {
 	Proven Time   // when every group last had a quorum
 
 	Lag    time.Duration // how far the standby of Node.Peer is behind this primary
-	Stuck  time.Duration // for how long that standby has lacked entries of a group, and stored none of them
-	Stored Time          // when that standby last stored an entry
+	Stuck  time.Duration // for how long that standby has lacked entries of a group, and made no progress
+	Stored Time          // when that standby last stored an entry, or received a part of a backlog
 	OnLoss time.Duration // the shortest link-on-loss time
 	Wall   int64         // the wall clock in Unix ms; used only to end a pause
 }

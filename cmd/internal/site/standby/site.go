@@ -126,6 +126,7 @@ type Site struct {
 	degraded    degradation
 	progress    progress
 	tail        tail
+	backlogs    backlogs
 	overlooked  atomic.Pointer[[]string]            // the last result of linkmode.Overlooked
 	connections atomic.Pointer[api.PlanConnections] // the last result of reachTask
 	repairs     atomic.Pointer[siterepair.Service]
@@ -156,6 +157,7 @@ func New(o Options) *Site {
 	s.groups.OnAdded(func(r *groups.Replica) { s.gate.AddGroup(r.ID, gated{r.State}) })
 	synchronousAges.Serve(s.groups, s.synchronousAges)
 	connectionCounts.Serve(s.groups, countConnections)
+	catchingUpMethod.Serve(s.groups.Peers(), s.noteCatchingUp)
 	s.failover = s.newFailover()
 	return s
 }
@@ -193,7 +195,7 @@ func (s *Site) Start(tasks *task.Runner, addRoutes func(*source.Server)) error {
 	if err := s.serveLink(addRoutes); err != nil {
 		return err
 	}
-	tasks.Start(append(s.failover.Tasks(), s.gateTask(), linkmode.Task(s.groups), s.overlookedTask())...)
+	tasks.Start(append(s.failover.Tasks(), s.gateTask(), s.backlogTask(), linkmode.Task(s.groups), s.overlookedTask())...)
 	tasks.Start(s.jobs.Task(), s.visitors.Task())
 	if s.o.Founding {
 		tasks.Start(task.Once("first check of the witness", panics.Link, s.awaitWitnessCheck))

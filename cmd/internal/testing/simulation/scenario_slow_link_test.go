@@ -1,7 +1,7 @@
 package simulation
 
 import (
-	"net/http"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
@@ -20,46 +20,91 @@ func TestAnEntryThatTakesSecondsToCrossTheLinkIsReplicated(t *testing.T) {
 }
 
 // waysToDegrade start a pair whose confirms stop waiting 4 seconds after the loss of the standby.
-var waysToDegrade = map[string]func(*World) linkedSites{
-	"automatic failover": func(w *World) linkedSites { return addLinkedSites(w, 1, 1, 1).withMemoryStore().start().protect() },
-	"policy": func(w *World) linkedSites {
-		p := addLinkedSites(w, 1, 1, 1).start()
-		p.primary.contact().mustSubmit(http.MethodPut, linkPolicyPath, linkPolicy(`{"link-confirm":"sync","link-on-loss":"degrade(4s)"}`))
-		time.Sleep(5 * time.Second)
-		return p
-	},
+var waysToDegrade = map[string]func(linkedSites){
+	"automatic failover": func(p linkedSites) { p.withMemoryStore().start().protect() },
+	"policy":             func(p linkedSites) { p.start().requireSync("degrade(4s)") },
 }
 
-func TestConfirmsWaitForAStandbyThatABurstHasLeftFarBehind(t *testing.T) {
-	runCases(t, waysToDegrade, func(w *World, start func(*World) linkedSites) {
-		p := start(w)
-		primary, standby := p.primary.contact(), p.standby.contact()
-		c := primary.openClient("")
-		c.declare("classic", "work")
-		w.Network.Host(primary.Name).SetSendBuffer(64 << 10)
-		w.Network.LimitBandwidth(primary.Name, standby.Name, 256<<10)
-		for range 40 { // 16 seconds of the link
-			c.send("work", strings.Repeat("x", 100<<10))
-			time.Sleep(10 * time.Millisecond)
+// narrowLink limits the bandwidth from each node of the primary to each node of the standby.
+func (p linkedSites) narrowLink(bytesPerSecond int) {
+	for _, from := range p.primary.Nodes {
+		p.Network.Host(from.Name).SetSendBuffer(64 << 10)
+		for _, to := range p.standby.Nodes {
+			p.Network.LimitBandwidth(from.Name, to.Name, bytesPerSecond)
 		}
-		began := time.Now()
-		c.store("work", "a job")
-		if took := time.Since(began); took < 14*time.Second {
-			w.Errorf("the confirm came after %v, before the standby could have the message", took)
-		}
-	})
+	}
 }
 
+// burst publishes messages that cannot be compressed, without waiting for their confirms.
+func (c scriptedClient) burst(messages, size int) {
+	body := make([]byte, size)
+	for i := range messages {
+		_, _ = rand.NewChaCha8([32]byte{byte(i)}).Read(body)
+		c.send("work", string(body))
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+// The default vhost is synchronous, and its single message competes with every group's burst.
+func TestConfirmsWaitForAStandbyThatBurstsHaveLeftFarBehind(t *testing.T) {
+	type bursts struct {
+		nodes, groups, messages, size int
+		compressed                    bool
+	}
+	cases := map[string]bursts{
+		"small entries":  {nodes: 1, groups: 1, messages: 20, size: 100 << 10},
+		"three nodes":    {nodes: 3, groups: 4, messages: 1, size: 500_000},
+		"several groups": {nodes: 1, groups: 4, messages: 1, size: 500_000},
+		"compressed":     {nodes: 1, groups: 4, messages: 1, size: 500_000, compressed: true},
+	}
+	for name, start := range waysToDegrade {
+		t.Run(name, func(t *testing.T) {
+			runCases(t, cases, func(w *World, b bursts) {
+				p := addLinkedSites(w, b.nodes, 1, b.groups)
+				p.standby.Nodes[0].Config.LinkCompress = b.compressed
+				start(p)
+				var clients []scriptedClient
+				for _, vhost := range p.primary.vhostPerGroup() {
+					c := p.primary.contact().openClient(vhost)
+					c.declare("classic", "work")
+					clients = append(clients, c)
+				}
+				p.awaitCaughtUp()
+				p.narrowLink(128 << 10)
+				for _, c := range clients {
+					c.burst(b.messages, b.size)
+				}
+				clients[0].store("work", "a job")
+				p.cutLink()
+				p.standby.contact().awaitWorkCount(b.messages + 1)
+			})
+		})
+	}
+}
+
+// On a narrow link, the entry that the standby cannot store keeps arriving.
 func TestConfirmsStopWaitingForAStandbyThatAnswersAndStoresNothing(t *testing.T) {
 	const hang = 20 * time.Second
-	runCases(t, waysToDegrade, func(w *World, start func(*World) linkedSites) {
-		p := start(w)
-		c := p.primary.contact().openClient("")
-		c.declare("classic", "work")
-		p.standby.hangDisks(hang)
-		began := time.Now()
-		c.store("work", "a job")
-		w.wantWithin("the confirm", time.Since(began), 6*time.Second)
-		time.Sleep(hang)
-	})
+	type entry struct {
+		size  int
+		bound time.Duration
+	}
+	cases := map[string]entry{"small": {10, 6 * time.Second}, "large": {300 << 10, 16 * time.Second}}
+	for name, start := range waysToDegrade {
+		t.Run(name, func(t *testing.T) {
+			runCases(t, cases, func(w *World, e entry) {
+				p := addLinkedSites(w, 1, 1, 1)
+				start(p)
+				c := p.primary.contact().openClient("")
+				c.declare("classic", "work")
+				time.Sleep(5 * time.Second) // the standby stores its feature level, under a lock that would stop simulated time
+				p.narrowLink(128 << 10)
+				p.standby.hangDisks(hang)
+				began := time.Now()
+				c.store("work", strings.Repeat("x", e.size))
+				w.wantWithin("the confirm", time.Since(began), e.bound)
+				time.Sleep(hang)
+			})
+		})
+	}
 }

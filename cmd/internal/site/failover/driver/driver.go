@@ -47,6 +47,8 @@ type Options struct {
 	// entry of a group that such a reader has.
 	Reader   func(cluster string) string
 	Position func(reader string, group uint64) uint64
+	// SinceCatchingUp returns the time since such a reader last received a part of a backlog.
+	SinceCatchingUp func(reader string) time.Duration
 	// Successor returns the cluster for which this one is fenced, or "".
 	Successor func() string
 	// Damaged returns failover.Site.Damaged. It is called only at a standby, and may be nil.
@@ -365,7 +367,9 @@ func (d *Driver) measureProgress(s *failover.Site) (stuck time.Duration, stored 
 		d.positions[uint64(id)] = position{index, p.since}
 		stuck = max(stuck, now-p.since)
 	}
-	return stuck, stored
+	// A full link can keep any group's entries from arriving, so progress with a backlog counts for all groups.
+	catchingUp := d.o.SinceCatchingUp(reader)
+	return min(stuck, catchingUp), max(stored, now-catchingUp)
 }
 
 // has reports whether a standby has the entries that were applied earlier. A group that was recovered

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -174,6 +175,8 @@ func newRig(t *testing.T, c *groupstest.Cluster, drivers []*Driver) *rig {
 			Successor: func() string { return "b" },
 			LevelHeld: func() string { return "" },
 			Audit:     func(event, _ string) { r.events = append(r.events, event) },
+
+			SinceCatchingUp: func(string) time.Duration { return math.MaxInt64 },
 		}
 		*d = Driver{
 			o: o, lifetime: d.lifetime, began: time.Now(), process: 7, clients: r, roster: d.roster,
