@@ -194,8 +194,8 @@ func TestHelperLosesNothingOfAnUnreplicatedSession(t *testing.T) {
 	r.evaluate(total())
 }
 
-// wantHosts checks that clients receive the addresses of the promoted cluster, and not those of the
-// dead primary.
+// wantHosts checks that clients receive the addresses of the promoted cluster first. Those of the
+// dead primary may follow, because it can return as the standby.
 func (r *promotedRun) wantHosts() {
 	r.t.Helper()
 	first := r.pair.Standby.Node(1)
@@ -204,14 +204,13 @@ func (r *promotedRun) wantHosts() {
 	harness.Eventually(r.t, func(context.Context) error {
 		hosts := fmt.Sprint(after.status()["x-session-hosts"])
 		told := strings.Split(hosts, ",")
-		slices.Sort(told)
 		var own []string
 		for _, n := range r.pair.Standby.Members() {
 			own = append(own, n.AMQP)
 		}
 		slices.Sort(own)
-		if !slices.Equal(told, own) {
-			return fmt.Errorf("clients are told of %q, not of %q", told, own)
+		if len(told) < len(own) || !slices.Equal(slices.Sorted(slices.Values(told[:len(own)])), own) {
+			return fmt.Errorf("clients are told of %q, and not first of %q", told, own)
 		}
 		return nil
 	})
