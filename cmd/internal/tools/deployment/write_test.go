@@ -1,12 +1,15 @@
 package deployment
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -72,6 +75,34 @@ func TestEachCertificateIsValidForItsOwnHostOnly(t *testing.T) {
 	for name, text := range files {
 		if text == files["ca.key"] && name != "ca.key" {
 			t.Errorf("%s has the CA's key", name)
+		}
+	}
+}
+
+// Python 3.13 verifies with OpenSSL's X509_V_FLAG_X509_STRICT, which requires these parts of RFC 5280.
+func TestTheCertificatesPassAStrictVerification(t *testing.T) {
+	files := write(t, t.TempDir(), pair(), today)
+	parse := func(name string) *x509.Certificate {
+		c, err := tls.X509KeyPair([]byte(files[name+".crt"]), []byte(files[name+".key"]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c.Leaf
+	}
+	ca, node := parse("ca"), parse("hosts/b1/tls")
+	criticalConstraints := func(e pkix.Extension) bool { return e.Id.String() == "2.5.29.19" && e.Critical }
+	for rule, holds := range map[string]bool{
+		"the CA's basic constraints are critical": ca.IsCA && slices.ContainsFunc(ca.Extensions, criticalConstraints),
+		"the CA's key may sign certificates":      ca.KeyUsage&x509.KeyUsageCertSign != 0,
+		"the CA has a key identifier":             len(ca.SubjectKeyId) > 0,
+		"the node names that identifier":          bytes.Equal(node.AuthorityKeyId, ca.SubjectKeyId),
+		"the node's key may not sign them":        !node.IsCA && node.KeyUsage == x509.KeyUsageDigitalSignature,
+		"the node is a server":                    slices.Contains(node.ExtKeyUsage, x509.ExtKeyUsageServerAuth),
+		"the node has an alternative name":        len(node.DNSNames) > 0,
+		"both have subjects":                      len(ca.Subject.Names) > 0 && len(node.Subject.Names) > 0,
+	} {
+		if !holds {
+			t.Errorf("it is not true that %s", rule)
 		}
 	}
 }
