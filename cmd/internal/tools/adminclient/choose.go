@@ -12,7 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/transient"
 )
 
-// probeTimeout is how long a node may take to respond before the next one is tried.
+// probeTimeout is how long a node may take to respond before it is skipped.
 const probeTimeout = 3 * time.Second
 
 // The fitness of a node for a command, from the worst to the best.
@@ -30,19 +30,20 @@ func (c *Client) chooseNode(ctx context.Context) error {
 	if !strings.Contains(c.URL, ",") {
 		return nil
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	var failures []error
 	chosen, best := "", silent
-	for address := range strings.SplitSeq(c.URL, ",") {
-		node := Client{URL: strings.TrimSpace(address), User: c.User, CA: c.CA, Timeout: probeTimeout, Pinned: true, Hint: "skipped"}
-		fitness, err := node.fitness(ctx, c.AtStandby)
-		if fitness > best {
-			chosen, best = node.URL, fitness
+	for _, result := range c.probeAll(ctx) {
+		p := <-result
+		if p.fitness > best {
+			chosen, best = p.url, p.fitness
 		}
 		if best == wanted {
 			break
 		}
-		if err != nil {
-			failures = append(failures, err)
+		if p.err != nil {
+			failures = append(failures, p.err)
 		}
 	}
 	if chosen == "" {
@@ -53,6 +54,28 @@ func (c *Client) chooseNode(ctx context.Context) error {
 		fmt.Fprintf(c.Progress, "%v\nusing %s\n", errors.Join(failures...), chosen)
 	}
 	return nil
+}
+
+// probe is the result of asking one node.
+type probe struct {
+	url     string
+	fitness int
+	err     error
+}
+
+// probeAll asks all nodes at once, so that the timeouts of a lost site's nodes do not add up. The results are in the order of c.URL.
+func (c *Client) probeAll(ctx context.Context) (results []chan probe) {
+	atStandby := c.AtStandby
+	for address := range strings.SplitSeq(c.URL, ",") {
+		node := Client{URL: strings.TrimSpace(address), User: c.User, CA: c.CA, Timeout: probeTimeout, Pinned: true, Hint: "skipped"}
+		result := make(chan probe, 1)
+		results = append(results, result)
+		go func() {
+			fitness, err := node.fitness(ctx, atStandby)
+			result <- probe{node.URL, fitness, err}
+		}()
+	}
+	return results
 }
 
 // fitness also returns the reason why a node is silent or starting.

@@ -39,6 +39,24 @@ func TestACommandReachesOnlyTheFirstNodeThatResponds(t *testing.T) {
 	}
 }
 
+func TestAllNodesAreAskedAtOnceAndTheirOrderDecides(t *testing.T) {
+	lastAsked := make(chan struct{})
+	first := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		select {
+		case <-lastAsked:
+		case <-r.Context().Done():
+		}
+	}))
+	defer first.Close()
+	asked := sync.OnceFunc(func() { close(lastAsked) })
+	last := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { asked() }))
+	defer last.Close()
+	c := Client{URL: first.URL + "," + last.URL, User: "a:b"}
+	if err := c.chooseNode(t.Context()); err != nil || c.URL != first.URL {
+		t.Errorf("chose %s (error: %v), want %s", c.URL, err, first.URL)
+	}
+}
+
 func TestACommandFindsItsSiteInAnyOrder(t *testing.T) {
 	node := func(role string, active int) string {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
