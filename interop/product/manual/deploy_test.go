@@ -116,9 +116,9 @@ var sentToStandby = []string{"standby#drills", "standby#switchover", "standby#fa
 // prepare does what a section's running text asks of the reader before the first code block.
 func (d *deployment) prepare(section string) {
 	switch section {
-	case "production#deploy-three-nodes":
+	case "by-hand#deploy-three-nodes":
 		return
-	case "production#add-backups-a-standby-and-a-witness":
+	case "by-hand#add-backups-a-standby-and-a-witness":
 		d.startWitness(d.witness)
 	case "standby#set-up-a-standby":
 		d.provision(nodesOf(d.standby)...)
@@ -138,12 +138,11 @@ func (d *deployment) prepare(section string) {
 	}
 }
 
-// provision installs the checklist's certificates and settings on hosts of one site, and starts
-// nothing.
+// provision installs the certificates and settings on hosts of one site, and starts nothing.
 func (d *deployment) provision(hosts ...string) {
-	steps := stepsOf(d.pages, "production#deploy-three-nodes")
+	steps := stepsOf(d.pages, "by-hand#deploy-three-nodes")
 	if d.run("[ ! -e witness-ca.crt ] || echo yes", localhost) != "" {
-		steps = append(steps, stepsOf(d.pages, "production#add-backups-a-standby-and-a-witness")...)
+		steps = append(steps, stepsOf(d.pages, "by-hand#add-backups-a-standby-and-a-witness")...)
 	}
 	site := *d.sites
 	if strings.HasPrefix(hosts[0], d.standby) {

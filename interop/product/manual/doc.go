@@ -12,7 +12,8 @@
 //
 // The pages for several hosts run as procedures, each a list of sections. A numbered step that
 // begins with a link runs the linked section. With the build tag interop, the procedures also run on
-// the full deployment of the production checklist: TLS, backups, a standby and a witness.
+// the full deployment, which is made by hand: TLS, backups, a standby and a witness. The declared
+// deployment has a test of its own, which always runs.
 //
 // The test must do no more than a reader would, or it hides a missing step. The method prepare lists
 // what it does because a section's running text asks for it.

@@ -28,13 +28,13 @@ func TestEveryProcedureWorksOnTheFullDeployment(t *testing.T) {
 	d.performAll(t, checked)
 }
 
-// The checklist's opening steps name the witness before the first start. Its backups go to S3, and these to a directory.
-func TestTheChecklistsOrderProtectsAPairWithoutARestart(t *testing.T) {
+// The page's opening steps name the witness before the first start. Its backups go to S3, and these to a directory.
+func TestAPairIsDeployedByHandWithoutARestart(t *testing.T) {
 	all, err := pages()
 	if err != nil {
 		t.Fatal(err)
 	}
-	const deploy, startStep = "production#deploy-three-nodes", 4
+	const deploy, startStep = "by-hand#deploy-three-nodes", 4
 	d := newDeployment(t, all)
 	d.startWitness(d.witness)
 	d.block(stepsOf(all, deploy)[0].block) // creates the certificates

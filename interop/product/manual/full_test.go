@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// fullDeployment sets up the deployment of the production checklist: TLS, backups, a standby and a
-// witness.
-var fullDeployment = procedure{sections: []string{"production#deploy-three-nodes", "production#add-backups-a-standby-and-a-witness"}}
+// fullDeployment sets up a pair by hand, with TLS, backups and a witness.
+var fullDeployment = procedure{sections: []string{"by-hand#deploy-three-nodes", "by-hand#add-backups-a-standby-and-a-witness"}}
 
 // fullProcedures each begin and end with the full deployment, so any selection of them can run.
 var fullProcedures = []procedure{

@@ -30,10 +30,6 @@ var elsewhere = map[string]string{
 	"understudy demo":                               "cmd/understudy runs a local pair",
 	"understudy sidecar --to amqp://mq1":            "cmd/understudy runs sidecars",
 	"understudy deployment write deployment":        "interop/product/kubernetes follows the page",
-	"understudy deployment write mq":                "cmd/internal/tools/deployment checks the files",
-	"sudo install -m 640 -g understudy 10.0.0.1/*":  "no test installs a declared deployment on hosts",
-	". mq/operator.env":                             "likewise",
-	"sudo install -m 644 sidecar/*":                 "likewise",
 	"make release":                                  "interop/product/release makes a release",
 	"sudo apt install":                              "interop/product/release installs the package",
 	"echo 'PASSWORD' | sudo":                        "interop/product/release installs the package",
@@ -183,7 +179,7 @@ func follow(t *testing.T, p *page, start prerequisite) {
 }
 
 // query matches the manual's code blocks that only report a state, and may have to wait for it.
-var query = regexp.MustCompile(`^(#.*\n)?(export .*\n)?understudy ` +
+var query = regexp.MustCompile(`^(#.*\n)?((export|\.) .*\n)?understudy ` +
 	`(status|problems|nodes list|shovels list|groups plan|standby status|standby plan|backup show|queues list)\b.*\n$|understudy auth explain`)
 
 // compare runs a block and compares its output with the page's. A query is repeated until it

@@ -40,6 +40,10 @@ set_aside() {
 # first values, which stand for the defaults.
 declare -A defaults=([UNDERSTUDY_ADMIN_URL]=$UNDERSTUDY_ADMIN_URL [UNDERSTUDY_AMQP_URL]=$UNDERSTUDY_AMQP_URL)
 sudo() {
+	if [[ $1 = *=* ]]; then
+		local -x "${1?}"
+		shift
+	fi
 	if [ "$1" != -u ]; then
 		"$@"
 		return
@@ -56,6 +60,19 @@ sudo() {
 		fi
 	done
 	"$@"
+}
+
+# The program is already there, so a package brings only its directories.
+apt() {
+	mkdir -p "$HOME/$host"/{etc,var}
+}
+
+# The last argument is HOST:, which stands for the reader's home directory there.
+scp() {
+	local home=${!#}
+	home=$HOME/${home%:}/home
+	mkdir -p "$home"
+	cp "${@:1:$#-1}" "$home"
 }
 
 # A host runs one service. The test exports NOTIFY_SOCKET, and waits there until the service has started.
@@ -99,9 +116,20 @@ systemctl() {
 }
 
 run_service() {
-	if [ "$1" = etcd ]; then
-		exec etcd --config-file "$HOME/$host/etc/etcd.yaml" >>"$HOME/$host.log" 2>&1
-	fi
+	local root=$HOME/$host
+	exec >>"$root.log" 2>&1
 	unset UNDERSTUDY_AMQP UNDERSTUDY_ADMIN UNDERSTUDY_PEER UNDERSTUDY_ADMIN_CA
-	understudy serve --config "$HOME/$host/etc/understudy.yaml"
+	case $1 in
+	etcd) exec etcd --config-file "$root/etc/etcd.yaml" ;;
+	prometheus)
+		exec prometheus --config.file "$root/etc/prometheus.yml" --storage.tsdb.path "$root/var" --web.listen-address "${prometheus_address:?}"
+		;;
+	understudy-sidecar)
+		set -a
+		# shellcheck source=/dev/null
+		. "$root/etc/sidecar.env"
+		understudy sidecar
+		;;
+	*) understudy serve --config "$root/etc/understudy.yaml" ;;
+	esac
 }

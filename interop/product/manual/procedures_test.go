@@ -6,12 +6,12 @@ import (
 )
 
 // deploymentPages are the pages of the manual whose commands need a deployment of several hosts.
-var deploymentPages = []string{"production", "backup", "standby", "failover", "disaster"}
+var deploymentPages = []string{"declared", "by-hand", "production", "backup", "standby", "failover", "disaster"}
 
 // basicProcedures take a message through a backup, a restore, a switchover, a failback and a manual
 // failover. They need no witness.
 var basicProcedures = []procedure{
-	{name: "deploy", sections: []string{"production#deploy-three-nodes"}, then: (*deployment).send},
+	{name: "deploy", sections: []string{"by-hand#deploy-three-nodes"}, then: (*deployment).send},
 	{name: "add tokens", sections: []string{"standby#tokens-and-certificates"}},
 	{name: "back up", sections: []string{"backup#back-up", "backup#take-a-single-backup"}},
 	{name: "restore", sections: []string{"backup#restore"}},
@@ -35,7 +35,7 @@ func TestAProcedureFollowsEveryBlockForSeveralHosts(t *testing.T) {
 		t.Fatal(err)
 	}
 	basic := blocksOf(t, all, basicProcedures)
-	full := blocksOf(t, all, append([]procedure{fullDeployment}, fullProcedures...))
+	full := blocksOf(t, all, append([]procedure{fullDeployment, {sections: []string{declaredPair, httpClients}}}, fullProcedures...))
 	for name, p := range all {
 		for _, b := range p.blocks {
 			switch {

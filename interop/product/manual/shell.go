@@ -25,7 +25,7 @@ import (
 // ports are the ports that the manual names. Each shell substitutes its own.
 var ports = []string{
 	"1883", "2379", "2380", "5670", "5671", "5672", "5673", "5674", "7400", "7401", "7402", "7403", "7500",
-	"15672", "15673", "15674", "15692", "61613",
+	"9090", "15670", "15672", "15673", "15674", "15691", "15692", "15693", "61613",
 }
 
 //go:embed prelude.sh
@@ -106,6 +106,7 @@ func (s *shell) localize(text, host string) string {
 	}
 	text = strings.NewReplacer(
 		"/etc/understudy", filepath.Join(s.dir, host, "etc"), "/var/lib/understudy", filepath.Join(s.dir, host, "var"),
+		"/etc/prometheus", filepath.Join(s.dir, host, "etc"),
 		"/mnt/backups", filepath.Join(s.dir, "backups"), " -o understudy", "", " -g understudy", "", "10.0.", "127.0.",
 	).Replace(text)
 	text = regexp.MustCompile(` (:\d{4})`).ReplaceAllString(text, " "+host+"$1")
