@@ -10,6 +10,10 @@ import (
 	"testing"
 )
 
+// resumesMin is reached by a program's round trips alone. The number of further reads, and so of cuts, depends on the
+// host's speed.
+const resumesMin = 5
+
 // cutter is a proxy that cuts open connections in the middle of random reads.
 type cutter struct {
 	mu   sync.Mutex
@@ -18,7 +22,7 @@ type cutter struct {
 }
 
 // BehindCutSidecar starts a sidecar whose connections to a node are cut at random. The result has the sidecar's
-// address for AMQP, and the node's Admin and Data. The test fails if fewer than 20 connections were resumed.
+// address for AMQP, and the node's Admin and Data. The test fails if fewer than resumesMin connections were resumed.
 func BehindCutSidecar(t testing.TB, n *Node) *Node {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -37,7 +41,7 @@ func BehindCutSidecar(t testing.TB, n *Node) *Node {
 		metrics, err := sidecar.Metrics(context.Background())
 		resumes := metrics["understudy_sidecar_resumes_total"]
 		t.Logf("the sidecar has resumed %v connections", resumes)
-		if resumes < 20 {
+		if resumes < resumesMin {
 			t.Errorf("too few connections were resumed (%v)", err)
 		}
 	})
