@@ -482,8 +482,10 @@ func TestConsumerOfAClientThatWentAtOnceIsGone(t *testing.T) {
 	for _, body := range numbers(1, 10) {
 		c.publish("", q, body)
 	}
-	for _, body := range numbers(1, 10) {
-		c.delivery(body)
+	// A busy broker may read a ghost's request only now, and then requeues that consumer's messages in any order.
+	for missing := numbers(1, 10); len(missing) > 0; {
+		body := string(c.want("basic.deliver").Body)
+		missing = slices.DeleteFunc(missing, func(x string) bool { return x == body })
 	}
 }
 

@@ -164,9 +164,15 @@ func (w *World) pairMustServe() bool {
 	withoutWitness := func(members []view) bool {
 		return !slices.ContainsFunc(members, func(v view) bool { return w.Witness.serves(v.node) })
 	}
+	narrowToStandby := func(from *Node) bool {
+		return slices.ContainsFunc(standby.Nodes, func(to *Node) bool { return w.Network.Limited(from.Name, to.Name) })
+	}
 	switch {
 	case len(quorums) == 0:
 		w.Eventf("the primary has no connected quorum in some group")
+		return false
+	case slices.ContainsFunc(primary.Site.Nodes, narrowToStandby):
+		w.Eventf("confirms may wait for a standby that is only slow, behind a link that is narrower than the traffic")
 		return false
 	case w.Witness == nil, !slices.ContainsFunc(quorums, withoutWitness):
 		return true
