@@ -226,6 +226,7 @@ func (c *Conn) leave(err error) {
 	c.mu.Unlock()
 	c.unwatch()
 	c.contained(in.Leave)
+	c.in.dropAhead()
 	c.opts.subscribers.remove(c.subscriber)
 	if in.Finished() {
 		c.contained(func() {

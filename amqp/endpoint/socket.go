@@ -21,6 +21,8 @@ type socket struct {
 	try  func(fd uintptr) bool
 	n    int
 	fail error
+
+	ahead *ahead // nil, or the input that precedes the socket's
 }
 
 func (s *socket) open(nc net.Conn) {
@@ -49,6 +51,12 @@ func (s *socket) setLowWater(bytes int) {
 
 // receive waits for data and appends it to the buffer.
 func (s *socket) receive() (int, error) {
+	if s.ahead != nil && s.ahead.bytes > 0 {
+		n := s.ahead.take(s.room())
+		s.filled(n)
+		return n, nil
+	}
+	s.dropAhead()
 	if s.raw == nil {
 		n, err := s.Read(s.room())
 		s.filled(n)

@@ -65,7 +65,7 @@ func (c *Conn) writeTurns() (rests bool) {
 }
 
 // awaitRestOfInput discards the output to a client that has gone, until the reader has finished. In a sidecar the reader
-// can be waiting for a node, and closing the socket would lose the presettled messages that it has not read.
+// can be waiting for a node, and ending the connection would lose the presettled messages that it has yet to process.
 func (c *Conn) awaitRestOfInput(cause error) {
 	if _, remote := c.Session().(remoteSession); !remote || errors.Is(cause, os.ErrDeadlineExceeded) {
 		return

@@ -109,6 +109,7 @@ func (x *frontEnd) run(d *dialog) {
 	x.conn = endpoint.NewConn(c.app.Conn, time.Now(), x.options(), func(conn *endpoint.Conn, o *endpoint.Options) endpoint.Protocol {
 		return v10.Continue(conn, o, unread)
 	})
+	x.app.ReadAhead = func() func() { return x.conn.ReadAhead(&c.s.memory.input, c.s.memory.window) }
 	x.conn.Serve(func() {})
 }
 
@@ -162,6 +163,7 @@ func (x *frontEnd) attach(_ context.Context, a session.Attach, e session.Endpoin
 
 // openPart opens the session of a link that outlives its connection.
 func (x *frontEnd) openPart(a session.Attach) (*conn, *tunnel.Session, error) {
+	defer x.app.ReadAhead()()
 	c, s, o, err := x.open(func(part *conn) {
 		x.own.mu.Lock()
 		defer x.own.mu.Unlock()

@@ -284,10 +284,7 @@ func (c *conn) setInputFull(full bool) {
 }
 
 func (c *conn) inputFull() bool {
-	window := uint64(windowBytes)
-	if c.s.memory.full() {
-		window = smallWindowBytes
-	}
+	window := uint64(c.s.memory.window())
 	if c.finished { // the rest of the socket's input joins the rescue
 		return c.in.end-c.mark.Read >= 2*window
 	}

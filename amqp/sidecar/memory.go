@@ -47,6 +47,14 @@ func (m *memory) used() int64 { return m.input.Load() + m.output.Load() }
 
 func (m *memory) full() bool { return m.used() > m.limit }
 
+// window returns the bytes of input that a connection may hold and its node has not read.
+func (m *memory) window() int {
+	if m.full() {
+		return smallWindowBytes
+	}
+	return windowBytes
+}
+
 // credit returns the deliveries that a consumer's node may send ahead, in bytes. It leaves room for consumers that
 // come later. It is a power of two, because each change costs the cluster a log entry.
 func (m *memory) credit() uint32 {

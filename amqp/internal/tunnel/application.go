@@ -25,6 +25,8 @@ type Carrier interface {
 // Application is the state that the sessions of one application's connection share.
 type Application struct {
 	Flow session.Flow // for its front end
+	// ReadAhead keeps the application's input flowing while the front end's reading goroutine waits for a node.
+	ReadAhead func() (stop func())
 
 	local, remote net.Addr
 	buffered      *atomic.Int64
@@ -48,7 +50,7 @@ func NewApplication(socket net.Conn, buffered *atomic.Int64, share func() uint32
 
 // NewSession returns a session without an endpoint, and its Pipe.
 func (a *Application) NewSession() (*Session, *Pipe) {
-	s := &Session{app: a}
+	s := &Session{app: a, done: make(chan struct{})}
 	s.readable.L = &a.mu
 	return s, &Pipe{s: s}
 }

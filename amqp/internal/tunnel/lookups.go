@@ -38,8 +38,8 @@ func (x *lookups) endBurst() { x.answer = nil }
 
 func (x *lookups) forget() { x.granted = nil }
 
-// ask returns a node's answer, or nil if the session has ended. Its endpoint has then been told so.
-func (s *Session) ask(ctx context.Context, q exact.Query) *exact.Answer {
+// ask returns a node's answer, or nil if the session has ended or cancelled is closed.
+func (s *Session) ask(cancelled <-chan struct{}, q exact.Query) *exact.Answer {
 	answers := make(chan *exact.Answer, 1)
 	cancel := s.carrier.Ask(q, true, func(a *exact.Answer) { answers <- a })
 	select {
@@ -50,10 +50,16 @@ func (s *Session) ask(ctx context.Context, q exact.Query) *exact.Answer {
 			s.await(func() bool { return false })
 		}
 		return a
-	case <-ctx.Done():
+	case <-cancelled:
 		cancel()
 		return nil
 	}
+}
+
+// lookUp is ask for the front end's reading goroutine.
+func (s *Session) lookUp(cancelled <-chan struct{}, q exact.Query) *exact.Answer {
+	defer s.app.ReadAhead()()
+	return s.ask(cancelled, q)
 }
 
 // confirms reports whether a question has the usual answer, and otherwise returns the answer's text.
@@ -64,7 +70,8 @@ func (s *Session) confirms(q question, usual func(*exact.Answer) bool) (yes bool
 	if s.granted[q] {
 		return true, ""
 	}
-	a := s.ask(context.Background(), exact.Query{About: q.about, Name: q.name, Other: q.other})
+	// A sidecar that stops must get the messages behind this query, or it could neither deliver nor count them.
+	a := s.lookUp(s.done, exact.Query{About: q.about, Name: q.name, Other: q.other})
 	if a != nil && !usual(a) {
 		return false, a.Text
 	}
@@ -97,7 +104,7 @@ func (s *Session) Forbids(rec *message.Record) string {
 // Look returns the functions with which the front end looks up objects. After a lookup without an answer, it calls failed.
 func (s *Session) Look(failed func(error)) endpoint.Look {
 	ask := func(q exact.Query) *exact.Answer {
-		if a := s.ask(context.Background(), q); a != nil {
+		if a := s.lookUp(nil, q); a != nil {
 			return a
 		}
 		failed(s.endedBy())
@@ -160,7 +167,7 @@ func bindingsOf(a *exact.Answer, b core.BindingInfo) (list []core.BindingInfo) {
 
 // CallAPI implements endpoint.Options.API.
 func (s *Session) CallAPI(ctx context.Context, x endpoint.APIRequest) endpoint.APIResponse {
-	if a := s.ask(ctx, exact.Query{About: exact.AboutAPI, Name: x.Method, Other: x.Path, Body: x.Body}); a != nil {
+	if a := s.ask(ctx.Done(), exact.Query{About: exact.AboutAPI, Name: x.Method, Other: x.Path, Body: x.Body}); a != nil {
 		return endpoint.APIResponse{Status: int(a.Status), Body: a.Body}
 	}
 	return endpoint.APIResponse{Status: http.StatusServiceUnavailable, Body: []byte("the connection is closed")}

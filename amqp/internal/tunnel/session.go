@@ -30,6 +30,7 @@ type Session struct {
 	app     *Application
 	carrier Carrier
 	grant   session.Grant
+	done    chan struct{} // closed when the output is complete
 	lookups
 
 	// app.mu guards the rest.
@@ -319,6 +320,7 @@ func (s *Session) request(m wire.Method) bool {
 }
 
 func (s *Session) refresh(secret string) error {
+	defer s.app.ReadAhead()()
 	s.forget()
 	s.app.mu.Lock()
 	defer s.app.mu.Unlock()
@@ -341,6 +343,7 @@ func (s *Session) endedBy() error {
 
 // AwaitApplied returns when a node has stored the commands so far, and reports false if the session has ended first.
 func (s *Session) AwaitApplied() bool {
+	defer s.app.ReadAhead()()
 	s.app.mu.Lock()
 	answered := s.request(&wire.AccessRequest{}) // its reply makes the node report its progress at once
 	s.app.mu.Unlock()
@@ -355,6 +358,7 @@ func (s *Session) end(why *session.Error) {
 	if first {
 		s.ended = true
 		s.why = why
+		defer close(s.done) // the endpoint learns the reason first
 	}
 	if s.closing {
 		s.detach()

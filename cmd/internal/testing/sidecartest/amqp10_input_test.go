@@ -1,0 +1,82 @@
+package sidecartest
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	amqp10 "github.com/Azure/go-amqp"
+
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
+)
+
+// waitsForANode has calls that keep the front end from its input during an outage.
+var waitsForANode = map[string]func(*application10){
+	"an attach": func(a *application10) { _, _ = a.NewSender(a.s.soon(), "/queues/other", nil) },
+	"a kept link": func(a *application10) {
+		_, _ = a.NewSender(a.s.soon(), "/queues/results", &amqp10.SenderOptions{TargetExpiryTimeout: 5})
+	},
+	"an address": func(*application10) {},
+}
+
+// unbuffered10 returns an application whose writes return only once the sidecar has read them.
+func (s *site) unbuffered10() *application10 {
+	socket, err := s.sidecar.Dial("", "")
+	s.must(err)
+	return s.application10On(socket, loginOf("guest", "guest"))
+}
+
+// sendInOutage cuts the sidecar off, and sends presettled messages.
+func (s *site) sendInOutage(wait func(*application10), count int) *application10 {
+	s.bystander().declare("results", "other")
+	a := s.unbuffered10()
+	a.sender("/queues/results", presettled)
+	anonymous, err := a.NewSender(s.soon(), "", &amqp10.SenderOptions{SettlementMode: new(presettled)})
+	s.must(err)
+	s.relay.set(cutAll)
+	time.Sleep(2 * time.Second)
+	go wait(a)
+	time.Sleep(100 * time.Millisecond)
+	ctx, cancel := context.WithTimeout(s.Context(), 5*time.Second)
+	defer cancel()
+	for i := range count {
+		m := amqp10.NewMessage([]byte(strings.Repeat("x", 50_000)))
+		m.Properties = &amqp10.MessageProperties{To: new("/queues/results")}
+		if err := anonymous.Send(ctx, m, nil); err != nil {
+			s.Fatalf("message %d: %v", i, err)
+		}
+	}
+	time.Sleep(time.Second)
+	return a
+}
+
+func TestTheSidecarReadsAnApplicationWhoseRequestWaitsForANode(t *testing.T) {
+	const count = 120
+	for name, wait := range waitsForANode {
+		t.Run(name, func(t *testing.T) {
+			withSite(t, func(s *site) {
+				_ = s.sendInOutage(wait, count).socket.Close()
+				if got := s.sidecar.Stats().BufferedBytes; got < (count-1)*50_000 {
+					s.Errorf("the sidecar counts %d bytes", got)
+				}
+				time.Sleep(40 * time.Second)
+				s.relay.set(nil)
+				time.Sleep(20 * time.Second)
+				if got, stats := len(s.bystander().takeAll("results")), s.sidecar.Stats(); got != count || stats.BufferedBytes != 0 {
+					s.Errorf("%d of %d messages, and %+v", got, count, stats)
+				}
+			})
+		})
+	}
+}
+
+func TestAStopCountsTheMessagesBehindALookup(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.sendInOutage(waitsForANode["an address"], 20)
+		nodetest.Stop(s.T, s.n)
+		if err := s.sidecar.Shutdown(s.soon()); err == nil || s.sidecar.Stats().Discarded != 20 {
+			s.Errorf("the stop returned %v, with %+v", err, s.sidecar.Stats())
+		}
+	})
+}
