@@ -37,7 +37,9 @@ type frontEnd struct {
 // serveAMQP10 runs the connection of an application that has sent the header of AMQP 1.0.
 func (c *conn) serveAMQP10() {
 	d := newDialog(&c.app)
-	x := &frontEnd{outer: c, app: tunnel.NewApplication(c.app.Conn, &c.s.memory.output, c.s.memory.credit)}
+	m := c.s.memory
+	budget := tunnel.Memory{Input: &m.input, Output: &m.output, Share: m.share}
+	x := &frontEnd{outer: c, app: tunnel.NewApplication(c.app.Conn, budget)}
 	defer x.app.End()
 	var o *opening
 	x.own, x.session, o, x.refusal = x.open(func(inner *conn) { inner.login.dialog = d })
@@ -64,6 +66,7 @@ func (x *frontEnd) open(prepare func(*conn)) (*conn, *tunnel.Session, *opening, 
 	s := x.outer.s
 	carried, pipe := x.app.NewSession()
 	c := newConn(s, pipe)
+	c.front = x.app
 	prepare(c)
 	var o *opening
 	var err error

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/internal/exact"
+	"github.com/understudy-mq/understudy/amqp/internal/tunnel"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	v10 "github.com/understudy-mq/understudy/amqp/v10"
 	"github.com/understudy-mq/understudy/internal/longlock"
@@ -43,7 +44,9 @@ type conn struct {
 	unanswered   []*link       // those whose hello may have taken the session
 	answered     bool          // the sidecar itself has sent connection.open-ok
 
-	opened atomic.Pointer[exact.Opened] // nil unless the connection is a tunnel
+	// These are nil unless the connection is a tunnel.
+	opened atomic.Pointer[exact.Opened]
+	front  *tunnel.Application
 
 	interrupted atomic.Bool // the report counts the connection as part of a failover
 

@@ -55,12 +55,14 @@ func (m *memory) window() int {
 	return windowBytes
 }
 
-// credit returns the deliveries that a consumer's node may send ahead, in bytes. It leaves room for consumers that
-// come later. It is a power of two, because each change costs the cluster a log entry.
-func (m *memory) credit() uint32 {
-	share := (m.limit/2 - m.output.Load()) / 2 / max(m.consumers.Load(), 1)
-	return 1 << (bits.Len64(uint64(min(max(share, smallCreditBytes), fullCreditBytes))) - 1)
+// share returns the bytes that a connection's deliveries may take. It leaves room for consumers that come later.
+func (m *memory) share() int {
+	return int(max((m.limit/2-m.output.Load())/2/max(m.consumers.Load(), 1), smallCreditBytes))
 }
+
+// credit returns the deliveries that a consumer's node may send ahead, in bytes. It is a power of two, because each
+// change costs the cluster a log entry.
+func (m *memory) credit() uint32 { return 1 << (bits.Len(uint(min(m.share(), fullCreditBytes))) - 1) }
 
 // release frees the memory of a batch of output.
 func (m *memory) release(b *batch) {

@@ -293,6 +293,8 @@ func (c *conn) credit(l *link) uint32 {
 		return 0
 	case !l.creditFrom.IsZero() && time.Now().Before(l.creditFrom):
 		return 0
+	case c.front != nil && c.front.Stalled():
+		return 0
 	case c.autoAcks:
 		return min(c.s.memory.credit(), autoAckCreditBytes)
 	case c.consumes:

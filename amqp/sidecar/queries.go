@@ -79,6 +79,13 @@ func (c carrier) AwaitStored() bool {
 // ExcusesSilence implements tunnel.Carrier.
 func (c carrier) ExcusesSilence() bool { return (c.s.o.LongJobs && c.local) || c.sinceServed() == 0 }
 
+// RenewCredit implements tunnel.Carrier.
+func (c carrier) RenewCredit() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.sendLater()
+}
+
 // remove returns a pending query, or nil.
 func (x *queries) remove(id uint64) *query {
 	q := x.pending[id]

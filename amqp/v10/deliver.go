@@ -25,6 +25,7 @@ type outgoing struct {
 	begun   bool
 	settled bool
 	resumed bool // the client's unsettled map lists this delivery
+	waits   int  // its share of sender.begun
 
 	store [4][]byte // backing array of pieces
 }
@@ -60,6 +61,8 @@ func (s *sender) pump(x *outSession) {
 		}
 		for o.pieces != nil {
 			if x.window <= 0 {
+				s.begun += len(o.event.Record) - o.waits
+				o.waits = len(o.event.Record)
 				return
 			}
 			s.transferFrame(x, o)
@@ -67,6 +70,7 @@ func (s *sender) pump(x *outSession) {
 		}
 		l := o.link
 		o.link = nil
+		s.begun -= o.waits
 		s.sent(l, &o.event)
 		*o = outgoing{}
 	}

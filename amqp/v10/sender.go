@@ -75,6 +75,7 @@ type sender struct {
 	calls     map[uint16]caller // by channel
 	closed    bool
 	held      int // octets of records that wait in all sessions
+	begun     int // octets of the partly sent records that wait for a window
 	answers   int // flow replies that wait in all sessions
 
 	refusalRun int // number of consecutive refused attaches
@@ -87,7 +88,8 @@ type sender struct {
 
 	remote   frontend.Remote // nil unless the front end runs in a sidecar
 	probed   bool            // remote is valid
-	reported int             // the value of held when remote last learnt of it
+	reported int             // the waiting bytes of which remote last learnt
+	stalled  bool            // remote gets no deliveries because of them
 }
 
 func newSender(log *slog.Logger, sh *shared, s func() endpoint.Session, call func(func(*receiver)), w io.Writer) *sender {
@@ -113,15 +115,15 @@ func (s *sender) Send(events []session.Event, notices []endpoint.Notice) error {
 
 // reportSent lets a remote session pass on more deliveries, in place of those that no longer wait here.
 func (s *sender) reportSent(events []session.Event) {
-	bytes := s.reported - s.held
-	s.reported = s.held
+	bytes := 0
 	for i := range events {
-		if e := &events[i]; e.Kind == core.EffectDelivered && !endpoint.OfStream(e.Tag) {
+		if e := &events[i]; e.Kind == core.EffectBrowsed || (e.Kind == core.EffectDelivered && !endpoint.OfStream(e.Tag)) {
 			bytes += int(e.Size)
 		}
 	}
-	if bytes != 0 {
-		s.remote.Sent(bytes)
+	if waiting := s.held + s.begun; bytes != 0 || waiting != s.reported || s.stalled {
+		s.reported = waiting
+		s.stalled = s.remote.Sent(bytes, waiting)
 	}
 }
 
@@ -163,7 +165,7 @@ func (s *sender) Closed() bool { return s.closed }
 // Report implements endpoint.Sender.
 func (s *sender) Report(all bool) (left bool) {
 	left = s.reports.Tell(all, s.get())
-	if !left && len(s.undrained) > 0 {
+	if !left && len(s.undrained) > 0 && !s.stalled { // a drain would be requested again and again during a stall
 		for _, l := range s.undrained {
 			if l.undrained = false; !l.ended {
 				s.call(func(r *receiver) { r.drain(l.link) })

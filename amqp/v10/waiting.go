@@ -106,6 +106,7 @@ func (s *sender) silence(l *outLink) {
 	}
 	x := l.session
 	if x.current.link == l {
+		s.begun -= x.current.waits
 		x.current = outgoing{}
 	}
 	x.stale.add(l.waiting, 1)

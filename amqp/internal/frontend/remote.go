@@ -11,8 +11,9 @@ type Remote interface {
 	endpoint.Session
 	// ExcusesSilence reports whether the client may miss its heartbeats at present.
 	ExcusesSilence() bool
-	// Sent says that the front end has sent or dropped so many more bytes of the records of deliveries from queues.
-	Sent(bytes int)
+	// Sent says that the front end has handled so many more bytes of the records in its events, and how many bytes
+	// now wait for the client's windows. It reports whether those stall the deliveries, until a later call.
+	Sent(handled, waiting int) (stalled bool)
 	// Recheck makes a channel's reader ask its node again whether it is at the end of its stream.
 	Recheck(channel uint16)
 	// Fetches reports whether a channel's reader does not know that yet.

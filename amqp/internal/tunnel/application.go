@@ -20,6 +20,15 @@ type Carrier interface {
 	AwaitStored() bool
 	// ExcusesSilence reports whether the application may miss its heartbeats at present.
 	ExcusesSilence() bool
+	// RenewCredit tells the node that Application.Stalled has ended.
+	RenewCredit()
+}
+
+// Memory is the sidecar's budget.
+type Memory struct {
+	Input, Output *atomic.Int64 // the bytes that are buffered
+	// Share returns the bytes that the deliveries of one application may take at present.
+	Share func() int
 }
 
 // Application is the state that the sessions of one application's connection share.
@@ -29,21 +38,21 @@ type Application struct {
 	ReadAhead func() (stop func())
 
 	local, remote net.Addr
-	buffered      *atomic.Int64
-	share         func() uint32
+	memory        Memory
+	stalled       atomic.Bool
 
 	mu       sync.Mutex
 	changed  sync.Cond
 	sessions []*Session // the connection's own is the first
-	held     int        // the bytes of the deliveries that the front end has not sent
+	held     int        // the bytes of the messages that the front end has not handled
+	waiting  int        // the bytes of those that wait for the application's windows
 	awaited  int        // the replies for which the front end waits
 	over     bool
 }
 
-// NewApplication returns the Application with a socket. buffered counts the memory of its messages, and share
-// returns the bytes that its deliveries may take at present.
-func NewApplication(socket net.Conn, buffered *atomic.Int64, share func() uint32) *Application {
-	a := &Application{local: socket.LocalAddr(), remote: socket.RemoteAddr(), buffered: buffered, share: share}
+// NewApplication returns the Application with a socket.
+func NewApplication(socket net.Conn, m Memory) *Application {
+	a := &Application{local: socket.LocalAddr(), remote: socket.RemoteAddr(), memory: m}
 	a.changed.L = &a.mu
 	return a
 }
@@ -55,14 +64,19 @@ func (a *Application) NewSession() (*Session, *Pipe) {
 	return s, &Pipe{s: s}
 }
 
-// hold adds to the bytes of the deliveries that wait in the front end. a.mu is held.
-func (a *Application) hold(bytes int) {
+// Stalled reports whether the nodes must get no credit, because too much waits for the application's windows. Leaving
+// their output unread instead would also stop the outcomes for which the application may be waiting.
+func (a *Application) Stalled() bool { return a.stalled.Load() }
+
+// hold adds to the bytes of the messages in the front end. a.mu is held.
+func (a *Application) hold(held, waiting int) {
 	if a.over {
 		return
 	}
-	a.held += bytes
-	a.buffered.Add(int64(bytes))
-	if bytes < 0 {
+	a.held += held
+	a.waiting += waiting
+	a.memory.Output.Add(int64(held + waiting))
+	if held < 0 {
 		a.changed.Broadcast()
 	}
 }
@@ -77,7 +91,7 @@ func (a *Application) isIdle() bool {
 func (a *Application) End() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.hold(-a.held)
+	a.hold(-a.held, -a.waiting)
 	a.over = true
 	for len(a.sessions) > 0 {
 		a.sessions[0].detach()

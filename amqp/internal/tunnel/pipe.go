@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// heldBytes is the size of the deliveries that wait in a front end, from which it takes no further output.
+	// heldBytes is the size of the messages that wait for the socket of a front end, from which it takes no further output.
 	heldBytes = 1 << 20
 	// pageBytes limits the messages that a browser keeps. It asks for the rest of its page again.
 	pageBytes = 1 << 20
@@ -76,7 +76,7 @@ func (p *Pipe) awaitRoom() error {
 	s, a := p.s, p.s.app
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for a.held >= min(heldBytes, int(a.share())) && a.awaited == 0 && !s.detached &&
+	for a.held >= min(heldBytes, a.memory.Share()) && a.awaited == 0 && !s.detached &&
 		!s.broken { // an awaited reply is behind the deliveries
 		if !p.waits {
 			return os.ErrDeadlineExceeded

@@ -157,7 +157,7 @@ func (s *Session) FragmentOf(channel uint16, pieces [][]byte) {
 		}
 		s.pieces[channel] = append(s.pieces[channel], piece)
 		s.piecesBytes += len(piece)
-		s.app.buffered.Add(int64(len(piece)))
+		s.app.memory.Input.Add(int64(len(piece)))
 	} else {
 		s.detach() // a later publish would lack this piece
 	}
@@ -173,7 +173,7 @@ func (s *Session) takePieces(channel uint16) [][]byte {
 	delete(s.pieces, channel)
 	for _, piece := range pieces {
 		s.piecesBytes -= len(piece)
-		s.app.buffered.Add(-int64(len(piece)))
+		s.app.memory.Input.Add(-int64(len(piece)))
 	}
 	return pieces
 }
@@ -252,10 +252,20 @@ func (*Session) Content(e *session.Event) (record []byte, parts [][]byte, err er
 }
 
 // Sent implements frontend.Remote.
-func (s *Session) Sent(bytes int) {
-	s.app.mu.Lock()
-	defer s.app.mu.Unlock()
-	s.app.hold(-bytes)
+func (s *Session) Sent(handled, waiting int) (stalled bool) {
+	a := s.app
+	stalled = waiting >= a.memory.Share()
+	var resumed []*Session
+	a.mu.Lock()
+	a.hold(-handled, waiting-a.waiting)
+	if a.stalled.Swap(stalled) && !stalled {
+		resumed = slices.Clone(a.sessions)
+	}
+	a.mu.Unlock()
+	for _, other := range resumed {
+		other.carrier.RenewCredit()
+	}
+	return stalled
 }
 
 // ExcusesSilence implements frontend.Remote.
@@ -265,14 +275,14 @@ func (s *Session) ExcusesSilence() bool { return s.carrier.ExcusesSilence() }
 func (s *Session) deliver(events []session.Event) {
 	bytes := 0
 	for i := range events {
-		if events[i].Kind == core.EffectDelivered {
+		if kind := events[i].Kind; kind == core.EffectDelivered || kind == core.EffectBrowsed {
 			bytes += len(events[i].Record)
 		}
 	}
 	s.app.mu.Lock()
 	e, wanted := s.endpoint, s.endpoint != nil && !s.detached && !s.ended
 	if wanted {
-		s.app.hold(bytes)
+		s.app.hold(bytes, 0)
 	}
 	s.app.mu.Unlock()
 	if wanted {

@@ -31,8 +31,7 @@ type program10 struct {
 	narrow     *session10 // has a small window, and one link at most
 	queues     []string
 	hasStream  bool
-	large      bool // some messages take many frames
-	huge       bool // some take several entries of the log
+	large      bool // some messages take many frames, or several entries of the log
 	browses    bool
 	keeps      bool // some links outlive their connection
 	transcript []string
@@ -48,7 +47,6 @@ func (s *site) play10(address string, seed uint64, around func(move int, write f
 	s.Logf("-seed %d", seed)
 	p.queues = []string{"plain", pick(p.r, "short", "limited")}
 	p.large = p.oneIn(6)
-	p.huge = p.large && seed%4 != 0
 	p.keeps = p.oneIn(3)
 	p.prepare(address, seed%3 == 0)
 	defer p.c.Close()
@@ -216,7 +214,7 @@ func filter(name string, value any) amqp10.Pair {
 
 func (p *program10) attachReceiver() {
 	s, queue := p.wide, p.anyQueue()
-	if len(p.narrow.links) == 0 && p.oneIn(3) && !p.huge { // a megabyte behind a closed window delays a sidecar's other links
+	if len(p.narrow.links) == 0 && p.oneIn(3) {
 		s = p.narrow
 	}
 	source := &wire.Source{Address: encodedText("/queues/" + queue)}
@@ -276,11 +274,7 @@ func (p *program10) publish(l *link10) {
 	m = amqp10.AppendSection(m, amqp10.SectionApplicationProperties, amqp10.Map{{Key: "odd", Value: p.count%2 == 1}})
 	body := fmt.Append(nil, "message ", p.count)
 	if p.large && p.oneIn(3) {
-		times := pick(p.r, 20_000, 60_000, 130_000)
-		if !p.huge {
-			times /= 10
-		}
-		body = bytes.Repeat(body, times)
+		body = bytes.Repeat(body, pick(p.r, 2_000, 20_000, 60_000, 130_000))
 	}
 	if p.oneIn(4) {
 		m = amqp10.AppendSection(m, amqp10.SectionValue, string(body))
