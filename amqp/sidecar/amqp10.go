@@ -38,7 +38,7 @@ type frontEnd struct {
 func (c *conn) serveAMQP10() {
 	d := newDialog(&c.app)
 	m := c.s.memory
-	budget := tunnel.Memory{Input: &m.input, Output: &m.output, Share: m.share}
+	budget := tunnel.Memory{Input: &m.input, Output: &m.output, Share: m.share, Release: m.largeOutput.Release}
 	x := &frontEnd{outer: c, app: tunnel.NewApplication(c.app.Conn, budget)}
 	defer x.app.End()
 	var o *opening

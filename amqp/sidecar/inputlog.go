@@ -30,6 +30,9 @@ type inputLog struct {
 	waiting reservation
 
 	incomplete []incompleteMessage
+
+	advance  int64     // a tunnel's reservation for a large message that its front end has yet to pass on
+	advanced time.Time // when that was made
 }
 
 // chunk has whole frames, and never changes.

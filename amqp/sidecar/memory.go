@@ -120,7 +120,9 @@ func (c *conn) reviewReservations() {
 	}
 	// The marks that make room for more input are behind the large delivery.
 	needsMarks := len(c.in.large) > 0 || c.queries.awaited > 0 || (c.in.full && c.out.bytes > 0)
-	if needsMarks || !c.listens() || c.link == nil || c.link.broken != nil {
+	// So is the outcome after which an application opens its window, and frees its own reservation.
+	needsOutcomes := c.front != nil && c.front.Waits()
+	if needsMarks || needsOutcomes || !c.listens() || c.link == nil || c.link.broken != nil {
 		w.stop()
 	} else if c.out.bytes == 0 && time.Since(w.since) >= outageWarning {
 		c.s.report.warn("a large delivery waits for memory: raise the memory limit, or lower the prefetch counts",
@@ -132,6 +134,7 @@ func (c *conn) reviewReservations() {
 type largeMessage struct {
 	channel      uint16
 	missing, end uint64 // the bytes of its body that are still to come, and the offset at which it ends
+	size         uint64
 	reserved     int64
 	admitted     bool
 }
@@ -146,7 +149,7 @@ func (l *inputLog) noteContent(f *wire.Frame, end uint64) {
 		}
 	}
 	if f.Type == wire.FrameHeader && bodySize(f) >= largeBytes {
-		l.large = append(l.large, largeMessage{channel: f.Channel, missing: bodySize(f)})
+		l.large = append(l.large, largeMessage{channel: f.Channel, missing: bodySize(f), size: bodySize(f)})
 	}
 }
 
@@ -169,8 +172,14 @@ func (c *conn) admitLargeInput() {
 	m := c.in.large[last]
 	m.admitted = true
 	c.in.large = c.in.large[:last]
-	// A connection that waited with an incomplete message could wait for its own reservation.
-	if !slices.ContainsFunc(c.in.large, func(other largeMessage) bool { return other.missing > 0 }) {
+	switch {
+	case c.front != nil: // its message is in memory already
+		m.reserved = min(c.in.advance, int64(m.size))
+		c.in.advance -= m.reserved
+		c.releaseAdvance()
+	case slices.ContainsFunc(c.in.large, func(other largeMessage) bool { return other.missing > 0 }):
+		// A connection that waited with an incomplete message could wait for its own reservation.
+	default:
 		c.setInputFull(true)
 		m.reserved = c.reserve(c.s.memory.largeInput, m.missing, &c.in.waiting)
 	}
@@ -182,6 +191,10 @@ func (c *conn) admitLargeInput() {
 // publishes of all others. The message is admitted again at its next frame. c.mu is held.
 func (c *conn) yieldLargeInput() {
 	last, all := len(c.in.large)-1, c.s.memory
+	if c.in.advance > 0 && !c.in.full && overdue(c.in.advanced, reservationTurn) &&
+		(all.input.Load() <= all.limit/2 || !c.front.Assembles()) {
+		c.releaseAdvance()
+	}
 	if last < 0 || c.in.full || !overdue(c.in.freed, reservationTurn) || all.input.Load() > all.limit/2 {
 		return
 	}
@@ -194,6 +207,9 @@ func (c *conn) yieldLargeInput() {
 
 // releaseLargeInput ends the reservations of the large messages that the node has read. c.mu is held.
 func (c *conn) releaseLargeInput() {
+	if c.over || c.finished {
+		c.releaseAdvance()
+	}
 	c.in.large = slices.DeleteFunc(c.in.large, func(m largeMessage) bool {
 		done := c.over || c.finished || (m.missing == 0 && m.end <= c.mark.Read)
 		if done {
@@ -201,4 +217,10 @@ func (c *conn) releaseLargeInput() {
 		}
 		return done
 	})
+}
+
+// releaseAdvance ends the reservation of a tunnel's front end. c.mu is held.
+func (c *conn) releaseAdvance() {
+	c.s.memory.largeInput.Release(c.in.advance)
+	c.in.advance = 0
 }

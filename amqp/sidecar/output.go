@@ -213,6 +213,10 @@ func (c *conn) writeQueued() {
 		}
 		o.queued = o.queued[1:]
 		o.bytes -= b.bytes
+		if c.front != nil && b.reserved > 0 {
+			c.front.Keep(b.reserved)
+			b.reserved = 0
+		}
 		c.s.memory.release(b)
 		c.changed.Broadcast()
 	}

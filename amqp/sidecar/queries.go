@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/understudy-mq/understudy/amqp/internal/exact"
 	"github.com/understudy-mq/understudy/amqp/internal/tunnel"
@@ -84,6 +85,17 @@ func (c carrier) RenewCredit() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.sendLater()
+}
+
+// Reserve implements tunnel.Carrier.
+func (c carrier) Reserve(size uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.in.advance == 0 {
+		c.in.advance = c.reserve(c.s.memory.largeInput, size, &c.in.waiting)
+		c.in.advanced = time.Now()
+		c.releaseLargeInput()
+	}
 }
 
 // remove returns a pending query, or nil.

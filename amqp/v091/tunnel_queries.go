@@ -1,7 +1,9 @@
 package v091
 
 import (
+	"cmp"
 	"errors"
+	"math"
 	"net/http"
 	"strings"
 	"sync"
@@ -273,8 +275,14 @@ func (x *tunnelQueries) answerStream(dst []byte, channel uint16, q *exact.Query,
 		}
 	}
 	a := &exact.Answer{ID: t.query.ID}
+	room := int64(cmp.Or(t.query.Bytes, math.MaxUint32))
 	t.query = nil
 	for i := 0; i < len(list) && err == nil; i++ {
+		if room <= 0 {
+			t.closeReader() // it has passed the messages that are left out
+			break
+		}
+		room -= int64(len(list[i].Record))
 		var rec message.Record
 		if err = message.ParseRecord(list[i].Record, &rec); err == nil {
 			a.Messages = append(a.Messages, exact.Streamed{Offset: list[i].Offset, Message: tunnel.MessageOf(&rec), Body: rec.Body})

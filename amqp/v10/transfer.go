@@ -7,6 +7,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/understudy-mq/understudy/amqp/convert"
+	"github.com/understudy-mq/understudy/amqp/internal/frontend"
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
@@ -206,6 +207,7 @@ func (r *receiver) submit(s *inSession, l *inLink, b []byte, whole bool) *fault 
 			return malformed(err)
 		}
 		if a.in == nil || a.in.takesPiece(l) {
+			r.awaitMemory(l)
 			r.session.Fragment(l.on(), b[:session.PieceBytes])
 		}
 		a.size += session.PieceBytes
@@ -218,6 +220,17 @@ func (r *receiver) submit(s *inSession, l *inLink, b []byte, whole bool) *fault 
 	a.rest = append(a.rest[:0], b...)
 	r.account(a)
 	return nil
+}
+
+// awaitMemory waits until a sidecar has room for a link's message. Only a data section says how large that will be.
+func (r *receiver) awaitMemory(l *inLink) {
+	if remote, ok := r.session.sessionOf(l.on()).Session.(frontend.Remote); ok {
+		size := r.opts.MaxMessageBytes
+		if a := &l.message; a.lone > a.size {
+			size = min(size, a.lone)
+		}
+		remote.Reserve(size)
+	}
 }
 
 // begin parses the sections before the body, and returns the body's bytes in b. If keep is set it

@@ -70,7 +70,7 @@ var samples = []Frame{
 		Moved:       true,
 		Annotations: []byte{8},
 	}},
-	&Query{ID: 1, About: AboutStream, Name: "name", Other: "other", Flag: true, Channel: 2, Offset: 3, Count: 4, Body: []byte{5}},
+	&Query{ID: 1, About: AboutStream, Name: "name", Other: "other", Flag: true, Channel: 2, Offset: 3, Count: 4, Body: []byte{5}, Bytes: 6},
 	&Answer{
 		ID: 1, Yes: true, Text: "text", Status: 2, Body: []byte{3},
 		Queue: Queue{Type: "type", Leader: "leader", Replicas: []string{"replica"}, Arguments: []byte{4}, Ready: 5, Consumers: 6,

@@ -25,6 +25,7 @@ type Query struct {
 	Offset      uint64
 	Count       uint32
 	Body        []byte
+	Bytes       uint32 // the size of a stream's messages at which the answer ends; 0 for no limit
 }
 
 // Kind implements Frame.
@@ -39,6 +40,7 @@ func (x *Query) code(c *Coder) {
 	c.Text(&x.Name)
 	c.Text(&x.Other)
 	c.Bytes(&x.Body)
+	Small(c, &x.Bytes)
 }
 
 // Repeatable reports whether the query may be sent again after the loss of its node.

@@ -14,6 +14,8 @@ type Remote interface {
 	// Sent says that the front end has handled so many more bytes of the records in its events, and how many bytes
 	// now wait for the client's windows. It reports whether those stall the deliveries, until a later call.
 	Sent(handled, waiting int) (stalled bool)
+	// Reserve precedes each piece of a large message, and waits until the sidecar has room for size bytes.
+	Reserve(size uint64)
 	// Recheck makes a channel's reader ask its node again whether it is at the end of its stream.
 	Recheck(channel uint16)
 	// Fetches reports whether a channel's reader does not know that yet.

@@ -2,6 +2,7 @@ package tunnel
 
 import (
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -22,6 +23,8 @@ type Carrier interface {
 	ExcusesSilence() bool
 	// RenewCredit tells the node that Application.Stalled has ended.
 	RenewCredit()
+	// Reserve waits for the memory of a large publish, unless the session has a reservation that no publish has used.
+	Reserve(size uint64)
 }
 
 // Memory is the sidecar's budget.
@@ -29,6 +32,8 @@ type Memory struct {
 	Input, Output *atomic.Int64 // the bytes that are buffered
 	// Share returns the bytes that the deliveries of one application may take at present.
 	Share func() int
+	// Release ends a part of a reservation that Application.Keep has taken over.
+	Release func(bytes int64)
 }
 
 // Application is the state that the sessions of one application's connection share.
@@ -46,6 +51,7 @@ type Application struct {
 	sessions []*Session // the connection's own is the first
 	held     int        // the bytes of the messages that the front end has not handled
 	waiting  int        // the bytes of those that wait for the application's windows
+	reserved int64      // for the large ones among both
 	awaited  int        // the replies for which the front end waits
 	over     bool
 }
@@ -76,9 +82,40 @@ func (a *Application) hold(held, waiting int) {
 	a.held += held
 	a.waiting += waiting
 	a.memory.Output.Add(int64(held + waiting))
+	a.trim()
 	if held < 0 {
 		a.changed.Broadcast()
 	}
+}
+
+// Keep takes over the reservation of large deliveries that a Pipe has taken, until the front end has sent them.
+func (a *Application) Keep(reserved int64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.reserved += reserved
+	a.trim()
+}
+
+// trim releases what is reserved beyond the messages in the front end. a.mu is held.
+func (a *Application) trim() {
+	if spare := a.reserved - int64(max(a.held+a.waiting, 0)); spare > 0 {
+		a.reserved -= spare
+		a.memory.Release(spare)
+	}
+}
+
+// Waits reports whether deliveries wait for the application's windows.
+func (a *Application) Waits() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.waiting > 0
+}
+
+// Assembles reports whether the application is in the middle of a large publish.
+func (a *Application) Assembles() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.ContainsFunc(a.sessions, func(s *Session) bool { return s.piecesBytes > 0 })
 }
 
 func (a *Application) isIdle() bool {

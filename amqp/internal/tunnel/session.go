@@ -143,6 +143,20 @@ func (s *Session) Progress(channel uint16, _ string, offset uint64) {
 	s.flush()
 }
 
+// Reserve implements frontend.Remote.
+func (s *Session) Reserve(size uint64) {
+	alone := true
+	s.app.mu.Lock()
+	for _, other := range s.app.sessions {
+		other.flush() // an earlier publish keeps its reservation until a node has it
+		alone = alone && (other == s || other.piecesBytes == 0)
+	}
+	s.app.mu.Unlock()
+	if alone { // otherwise the application could wait for its own reservation
+		s.carrier.Reserve(size)
+	}
+}
+
 // Fragment implements endpoint.Session. The piece waits for its publish, whose header must have the message's size.
 func (s *Session) Fragment(channel uint16, piece []byte) { s.FragmentOf(channel, [][]byte{piece}) }
 
@@ -202,6 +216,7 @@ func (s *Session) publish(channel uint16, mandatory, inPieces bool, rec *message
 		dst = wire.AppendMethod(dst, channel, &wire.BasicPublish{Exchange: rec.Exchange, RoutingKey: rec.RoutingKey, Mandatory: mandatory})
 		dst = wire.AppendHeader(dst, channel, exact.Class, uint64(len(rec.Sections))+rec.BodySize, rest.Buf)
 		sections := rec.Sections
+		dst = slices.Grow(dst, len(sections)+int(rec.BodySize)+(len(pieces)+1)*wire.FrameOverhead)
 		for _, piece := range pieces {
 			dst = appendBody(dst, channel, sections, piece)
 			sections = nil

@@ -9,8 +9,12 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// readAhead is the least number of a stream's messages that a reader asks for.
-const readAhead = 100
+const (
+	// readAhead is the least number of a stream's messages that a reader asks for.
+	readAhead = 100
+	// answerBytes is the most that it asks for, apart from the last message.
+	answerBytes = 8 << 20
+)
 
 // reader reads a stream by queries. It keeps the offset, so any node can answer the next one.
 type reader struct {
@@ -20,6 +24,7 @@ type reader struct {
 	mu       sync.Mutex
 	next     uint64
 	messages []message.Numbered
+	bytes    int // of the last answer, until the front end has taken all of it
 	err      error
 	atEnd    bool   // the last answer had no message
 	asked    uint64 // counts the queries, so that a late answer to a cancelled one is ignored
@@ -77,19 +82,24 @@ func (r *reader) update(change func()) {
 
 // Next implements session.Reader.
 func (r *reader) Next(limit int) ([]message.Numbered, error) {
+	budget := r.budget()
 	r.mu.Lock()
 	r.wake = nil
 	n := min(limit, len(r.messages))
 	list, err := r.messages[:n], r.err
 	r.messages = r.messages[n:]
-	asks := len(r.messages) == 0 && r.cancel == nil && err == nil
+	// Large messages are fetched only on demand, or each link without credit would keep one.
+	asks := len(r.messages) == 0 && r.cancel == nil && err == nil && r.bytes < budget
+	if len(r.messages) == 0 {
+		r.drop()
+	}
 	if asks {
-		r.messages = nil
 		r.asked++
 		r.cancel = func() {}
 	}
 	asked := r.asked
 	q := exact.Query{About: exact.AboutStream, Channel: r.atTunnel, Offset: r.next, Count: uint32(max(limit, readAhead)), Flag: r.atEnd}
+	q.Bytes = uint32(budget)
 	r.mu.Unlock()
 	if asks {
 		cancel := r.s.carrier.Ask(q, false, func(a *exact.Answer) { r.update(func() { r.take(asked, a) }) })
@@ -100,6 +110,21 @@ func (r *reader) Next(limit int) ([]message.Numbered, error) {
 		}
 	}
 	return list, err
+}
+
+// budget returns the bytes that a reader may fetch at once.
+func (r *reader) budget() int {
+	a := r.s.app
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return max(min(a.memory.Share()/max(len(r.s.readers), 1), answerBytes), 1)
+}
+
+// drop frees the last answer. r.mu is held.
+func (r *reader) drop() {
+	r.s.app.memory.Output.Add(-int64(r.bytes))
+	r.bytes = 0
+	r.messages = nil
 }
 
 // take records the answer to a query. r.mu is held.
@@ -114,7 +139,10 @@ func (r *reader) take(asked uint64, a *exact.Answer) {
 	}
 	for i := range a.Messages {
 		m := &a.Messages[i]
-		r.messages = append(r.messages, message.Numbered{Offset: m.Offset, Record: append(beginRecord(&m.Message), m.Body...)})
+		record := append(beginRecord(&m.Message), m.Body...)
+		r.messages = append(r.messages, message.Numbered{Offset: m.Offset, Record: record})
+		r.bytes += len(record)
+		r.s.app.memory.Output.Add(int64(len(record)))
 		r.next = m.Offset + 1
 	}
 }
@@ -145,6 +173,9 @@ func (r *reader) stop() {
 // Close implements session.Reader.
 func (r *reader) Close() error {
 	r.stop()
+	r.mu.Lock()
+	r.drop()
+	r.mu.Unlock()
 	r.s.app.mu.Lock()
 	defer r.s.app.mu.Unlock()
 	if r.s.readers[r.link] == r {
