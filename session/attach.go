@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/limits"
+	"github.com/understudy-mq/understudy/internal/ticket"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -28,8 +29,8 @@ type Attach struct {
 	// Own marks the broker's own session, which has no permission checks, counts or limits.
 	Own bool
 	// Part requests a named session for a part of a connection, regardless of properties and
-	// policies. It counts towards the vhost's connection limit, but not the user's, unless it is exact:
-	// such a part has a socket of its own.
+	// policies. It counts towards the vhost's connection limit, but not the user's. An exact part
+	// has a socket of its own, so it counts towards both unless a ticket shows that it belongs to a connection.
 	Part *Part
 	// Subscriber requests a subscriber session, regardless of properties and policies.
 	Subscriber *Subscriber
@@ -104,7 +105,7 @@ func (b *Broker) attach(ctx context.Context, a Attach, e Endpoint, client bool) 
 		}
 	}
 	if !a.Own {
-		if err := b.enter(s, a.Part != nil && a.Exact == nil); err != nil {
+		if err := b.enter(s, a.Part != nil); err != nil {
 			return nil, err
 		}
 	}
@@ -340,7 +341,10 @@ func (b *Broker) enter(s *Session, part bool) error {
 	}
 	if !ok {
 		refusal = &Error{Code: core.CodeNotAllowed, Text: noEntry(s.user, s.vhost)}
-	} else if part {
+	} else if part && s.exact == nil {
+		return nil
+	} else if part && s.exact.Role == ticket.Link {
+		s.share.usage = b.usage // its client could otherwise open channels beyond the user's limit
 		return nil
 	} else if refusal = s.takeConnection(b.usage); refusal == nil {
 		return nil

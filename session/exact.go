@@ -38,6 +38,7 @@ type Exact struct {
 	Leased, Gone, Anonymous bool
 	Name                    string
 	Secret                  string // of the session's Ticket
+	Role                    string // likewise; the endpoint has checked it
 
 	// A successful attach sets either Unprotected, the reason why the client got another kind of session, or
 	// the other fields.
@@ -153,9 +154,9 @@ func (x *Exact) command() entry.Command {
 	}
 	cmd := &entry.AttachLeased{AttachExact: x.Command, Name: x.Name, Gone: x.Gone}
 	if s := x.session; s.external == nil {
-		cmd.Stub = ticket.NewStub(x.Secret, "", nil)
+		cmd.Stub = ticket.NewStub(x.Secret, x.Role, "", nil)
 	} else if who := s.external.lease.Identity(); who.Origin != nil && who.Expires.IsZero() {
-		cmd.Stub = ticket.NewStub(x.Secret, who.Origin.Backend(), who.Origin.Record())
+		cmd.Stub = ticket.NewStub(x.Secret, x.Role, who.Origin.Backend(), who.Origin.Record())
 	}
 	return cmd
 }
@@ -163,7 +164,9 @@ func (x *Exact) command() entry.Command {
 // Ticket returns the text with which the client can resume an attached session without a login.
 func (x *Exact) Ticket() string {
 	s := x.session
-	return ticket.Ticket{Vhost: s.vhost, User: s.user, Owner: s.owner(), Name: x.Name, Session: x.ID, Secret: x.Secret}.Encode()
+	return ticket.Ticket{
+		Vhost: s.vhost, User: s.user, Owner: s.owner(), Name: x.Name, Session: x.ID, Secret: x.Secret, Role: x.Role,
+	}.Encode()
 }
 
 // attach creates or resumes the session in the state machine, and checks what it holds against the user's

@@ -67,6 +67,9 @@ func (u *usage) remove(principal string, less used) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	own := u.byPrincipal[principal]
+	if own == nil { // a link without channels has outlived its user's last connection
+		return
+	}
 	own.connections -= less.connections
 	own.channels -= less.channels
 	if *own == (used{}) {
@@ -76,10 +79,11 @@ func (u *usage) remove(principal string, less used) {
 
 // share is one session's contribution to its user's connection and channel counts.
 type share struct {
-	usage    *usage     // nil: nothing is counted
-	mu       sync.Mutex // the apply goroutine takes it, so no other node is queried under it
-	over     bool
-	channels map[uint16]struct{}
+	usage       *usage     // nil: nothing is counted
+	mu          sync.Mutex // the apply goroutine takes it, so no other node is queried under it
+	over        bool
+	connections int // 0 for a link with a socket of its own
+	channels    map[uint16]struct{}
 }
 
 // takeConnection counts the session as a connection of its user, or returns an error at the
@@ -98,6 +102,7 @@ func (s *Session) takeConnection(u *usage) *Error {
 		}
 	}
 	s.share.usage = u
+	s.share.connections = 1
 	return nil
 }
 
@@ -115,7 +120,7 @@ func (s *Session) release() {
 	defer x.mu.Unlock()
 	if !x.over {
 		x.over = true
-		x.usage.remove(s.principal(), used{1, len(x.channels)})
+		x.usage.remove(s.principal(), used{x.connections, len(x.channels)})
 	}
 }
 

@@ -173,6 +173,7 @@ func (x *frontEnd) openPart(a session.Attach) (*conn, *tunnel.Session, error) {
 		part.login = x.own.login
 		part.login.mu = new(longlock.Mutex)
 		part.secret = x.own.secret
+		part.ticket = x.own.ticket
 		part.login.tunnel = &exact.Tunnel{
 			Version: exact.TunnelVersion, Container: a.ClientID, Part: a.Part.Key, Expiry: a.Part.Expiry, Parent: a.Client.Parent,
 		}

@@ -38,7 +38,6 @@ type conn struct {
 	passed       int       // bytes of the nodes' output so far
 	watchRefused time.Time // when a watch could not use the login of this closed connection
 	watchAtLimit bool      // a connection limit has refused it, so a later watch can succeed
-	ticket       string
 	memoBytes    int
 	linkTimeout  time.Duration // the silence after which a link is suspected
 	unanswered   []*link       // those whose hello may have taken the session
@@ -52,7 +51,8 @@ type conn struct {
 
 	mu         sync.Mutex // never held during I/O
 	changed    sync.Cond
-	hello      exact.Hello // only the goroutine that reads the nodes changes it and the next two
+	hello      exact.Hello // only the goroutine that reads the nodes changes it and the next three
+	ticket     string
 	generation generation
 	mark       exact.Mark // the last one, without memos
 	link       *link      // nil during an outage

@@ -37,6 +37,7 @@ type greeting struct {
 	memoBytes int
 	requests  map[uint16]exact.Requests
 	request   session.Exact
+	role      string // that a ticket has proved
 }
 
 // greet handles a frame of the extension before connection.open.
@@ -88,6 +89,7 @@ func (r *receiver) requestExact() *session.Exact {
 	g.request.Leased = g.Version >= exact.Version && g.Seed != ""
 	g.request.Name = g.Name
 	g.request.Secret = g.Seed
+	g.request.Role = g.role
 	g.request.Gone = g.Gone
 	g.request.Anonymous = g.Anonymous
 	return &g.request

@@ -32,8 +32,8 @@ func (r *receiver) loginByTicket(mechanism string) (user string, err error) {
 	return user, err
 }
 
-// confineToTicket lets a client that has logged in by a ticket resume only the ticket's session. Otherwise the
-// ticket would outlive a change of the password as a second password.
+// confineToTicket lets a client that has logged in by a ticket resume only the ticket's session, or open
+// that of one of its links. Otherwise the ticket would outlive a change of the password as a second password.
 func (r *receiver) confineToTicket(vhost string) *fault {
 	if r.client.ticket == "" {
 		return nil
@@ -41,10 +41,17 @@ func (r *receiver) confineToTicket(vhost string) *fault {
 	t, _ := ticket.Parse(r.client.ticket) // the login has checked it
 	r.client.ticket = ""
 	g := r.greeting
-	resumes := g != nil && g.Resumes && g.Number != 0
-	if !resumes || g.Session != t.Session || g.Name != t.Name || vhost != t.Vhost {
+	resumes := g != nil && g.Resumes && g.Number != 0 && g.Session == t.Session && g.Name == t.Name
+	opensLink := g != nil && !g.Resumes && !g.Anonymous && r.tunnel != nil && r.tunnel.Part != "" &&
+		t.Role == ticket.Container(r.tunnel.Container)
+	if (!resumes && !opensLink) || vhost != t.Vhost {
 		return refuse(core.CodeNotAllowed, 0, "a ticket can only resume its own session")
 	}
+	if opensLink {
+		g.role = ticket.Link
+		return nil
+	}
+	g.role = t.Role
 	g.HasAllInput = false
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/ticket"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -57,6 +58,8 @@ func (r *receiver) describeTunnel(a *session.Attach, about *endpoint.Info) *faul
 	if t.Part != "" {
 		a.Part = &session.Part{Key: t.Part, Expiry: t.Expiry}
 		a.Client = &session.Client{Parent: max(t.Parent, 1)}
+	} else if a.Exact.Role == "" {
+		a.Exact.Role = ticket.Container(t.Container)
 	}
 	return nil
 }

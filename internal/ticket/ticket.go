@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/json"
+	"fmt"
 )
 
 // stubBytes is the largest stub that a session stores. A user with a larger record logs in at each resume.
@@ -17,11 +18,19 @@ type Ticket struct {
 	Name    string `json:"name,omitempty"` // of a named session
 	Session string `json:"session"`
 	Secret  string `json:"secret"`
+	Role    string `json:"role,omitempty"` // Link, the result of Container, or empty
 }
+
+// Link is the Role of a link's session that was opened with the ticket of its connection.
+const Link = "link"
+
+// Container returns the Role of an AMQP 1.0 connection, whose ticket also opens the sessions of its links.
+func Container(id string) string { return fmt.Sprintf("container %.16x", sha256.Sum256([]byte(id))) }
 
 // Stub is the half that the session stores.
 type Stub struct {
 	Digest []byte `json:"digest"`
+	Role   string `json:"role,omitempty"`
 	// These rebuild an external user's identity. Both are empty for a local user.
 	Backend string `json:"backend,omitempty"`
 	Record  []byte `json:"record,omitempty"`
@@ -40,18 +49,18 @@ func Parse(text string) (t Ticket, ok bool) {
 }
 
 // NewStub returns the encoded stub for a secret, or "" if it would be too large.
-func NewStub(secret, backend string, record []byte) string {
+func NewStub(secret, role, backend string, record []byte) string {
 	digest := sha256.Sum256([]byte(secret))
-	text, _ := json.Marshal(Stub{digest[:], backend, record}) // bytes and strings cannot fail
+	text, _ := json.Marshal(Stub{digest[:], role, backend, record}) // bytes and strings cannot fail
 	if len(text) > stubBytes {
 		return ""
 	}
 	return string(text)
 }
 
-// Match decodes a session's stub, and reports whether the ticket has its secret.
+// Match decodes a session's stub, and reports whether the ticket has its secret and its role.
 func (t Ticket) Match(stored string) (s Stub, ok bool) {
 	digest := sha256.Sum256([]byte(t.Secret))
 	ok = json.Unmarshal([]byte(stored), &s) == nil && subtle.ConstantTimeCompare(s.Digest, digest[:]) == 1
-	return s, ok
+	return s, ok && s.Role == t.Role
 }
