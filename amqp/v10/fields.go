@@ -24,7 +24,7 @@ var (
 	knownOutcomes     = []amqp10.Symbol{"amqp:accepted:list", "amqp:rejected:list", "amqp:released:list", "amqp:modified:list"}
 	expiryPolicies    = []amqp10.Symbol{"link-detach", "session-end", "connection-close", "never"}
 	// consumerProperties are link properties, and the consumer arguments that mean the same.
-	consumerProperties = map[string]string{"rabbitmq:priority": "x-priority", "rabbitmq:consumer-timeout": "x-consumer-timeout"}
+	consumerProperties = map[string]string{"rabbitmq:priority": "x-priority", "rabbitmq:consumer-timeout": timeoutArgument}
 )
 
 // timeoutActionProperty is a link property, and the consumer argument that means the same.
@@ -197,6 +197,9 @@ func (r *receiver) readSource(l *inLink, source *wire.Source) *fault {
 		f = l.readOutcomes(source)
 	}
 	l.acknowledges = l.presettled && (l.sizeMax > 0 || r.remote) && !at.management && !l.browses && q.Stream == nil
+	if l.acknowledges {
+		l.liftTimeout()
+	}
 	l.expire(n)
 	return f
 }

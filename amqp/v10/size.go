@@ -1,6 +1,11 @@
 package v10
 
-import "github.com/understudy-mq/understudy/core/entry"
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+)
 
 // A receiver's max-message-size is checked when a message has been encoded, since only then its
 // size is known. The state machine would have dropped a pre-settled delivery by then, so such a
@@ -24,6 +29,23 @@ func (s *sender) fits(l *outLink, pieces [][]byte) bool {
 		s.refuse(l, refuse(messageSize, "a message of %d bytes exceeds the link's max-message-size of %d and stays in its queue: attach with a higher limit", size, l.sizeMax))
 	}
 	return size <= l.sizeMax
+}
+
+const (
+	timeoutArgument = "x-consumer-timeout"
+	// timeoutMillisMax is the longest timeout that the state machine accepts.
+	timeoutMillisMax int64 = 10 * 365 * 24 * 3600 * 1000
+)
+
+// liftTimeout frees a pre-settled link from the consumer timeout, which would end it while a delivery
+// waits for the client's window. An invalid timeout stays, so that the link is refused like any other.
+func (l *inLink) liftTimeout() {
+	at := slices.IndexFunc(l.asks, func(f message.Field) bool { return f.Key == timeoutArgument })
+	if at < 0 {
+		l.asks = append(l.asks, message.Field{Key: timeoutArgument, Value: timeoutMillisMax})
+	} else if asked, _ := message.Integer(l.asks[at].Value); asked > 0 {
+		l.asks[at].Value = max(asked, timeoutMillisMax)
+	}
 }
 
 // acknowledge makes the reading goroutine acknowledge a link's deliveries up to tag on behalf of

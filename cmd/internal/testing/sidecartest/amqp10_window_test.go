@@ -76,3 +76,17 @@ func TestAClosedWindowStopsNoOutcome(t *testing.T) {
 		})
 	}
 }
+
+func TestAPresettledLinkHasNoConsumerTimeout(t *testing.T) {
+	withSite(t, func(s *site) {
+		_, err := s.bystander().QueueDeclare("jobs", true, false, false, false, amqp.Table{"x-consumer-timeout": 1000})
+		s.must(err)
+		s.fill("jobs", 5, 40_000)
+		c, jobs := s.behindWindow(s.address, "jobs", 1)
+		time.Sleep(10 * time.Second)
+		if got := c.openWindow(jobs); got != 5 {
+			s.Errorf("%d of 5 messages", got)
+		}
+		s.wantNumbers("jobs", 0, 0)
+	})
+}
