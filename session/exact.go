@@ -33,6 +33,9 @@ type Exact struct {
 	// the submit, or nil if the client has sent nothing new.
 	Advance func() *entry.Advance
 
+	// Reauthorized is called, from any goroutine, after the user's rights may have changed. It may be nil.
+	Reauthorized func()
+
 	// Leased asks for a session of entry.AttachLeased, if the feature level has those. Name and Gone are as in that
 	// command. A new session gets its Name from the client's properties and the policies, unless Anonymous is set.
 	Leased, Gone, Anonymous bool

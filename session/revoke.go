@@ -117,6 +117,9 @@ func (s *Session) reauthorize(byChannel bool) {
 	if s.access == nil {
 		return
 	}
+	if s.exact != nil && s.exact.Reauthorized != nil {
+		s.exact.Reauthorized()
+	}
 	g := s.group
 	why := s.excluded()
 	if text := s.revokedWill(); text != "" {

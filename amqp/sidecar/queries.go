@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/internal/exact"
@@ -20,6 +21,8 @@ type queries struct {
 	unsent  []*query
 	last    uint64 // the id of the newest
 	awaited int    // those for which the front end waits
+
+	revocations atomic.Uint64
 }
 
 type query struct {
@@ -80,6 +83,9 @@ func (c carrier) AwaitStored() bool {
 // ExcusesSilence implements tunnel.Carrier.
 func (c carrier) ExcusesSilence() bool { return (c.s.o.LongJobs && c.local) || c.sinceServed() == 0 }
 
+// Revocations implements tunnel.Carrier.
+func (c carrier) Revocations() uint64 { return c.queries.revocations.Load() }
+
 // RenewCredit implements tunnel.Carrier.
 func (c carrier) RenewCredit() {
 	c.mu.Lock()
@@ -124,6 +130,7 @@ func (x *queries) appendUnsent(frames net.Buffers) net.Buffers {
 // repeatQueries prepares the queries for a new node. c.mu is held.
 func (c *conn) repeatQueries() {
 	x := &c.queries
+	x.revocations.Add(1) // the new node does not know what the last one has granted
 	for id, q := range x.pending {
 		switch {
 		case !q.sent:
@@ -151,6 +158,9 @@ func (c *conn) answerQuery(f *wire.Frame) bool {
 	a := new(exact.Answer)
 	if !exact.Decode(&own, a) {
 		return false
+	}
+	if a.ID == exact.Revocation {
+		c.queries.revocations.Add(1)
 	}
 	c.mu.Lock()
 	q := c.queries.remove(a.ID)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/amqp/convert"
 	"github.com/understudy-mq/understudy/amqp/internal/exact"
@@ -32,6 +33,7 @@ const (
 type tunnelInput struct {
 	exact.Tunnel
 	client    tunnel.Client
+	granted   atomic.Bool // the client may remember a permission
 	publishes bool
 	blocked   bool // as of the last followFlow
 	grace     int  // the rest of graceBytes

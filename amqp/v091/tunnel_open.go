@@ -45,6 +45,11 @@ func (r *receiver) describeTunnel(a *session.Attach, about *endpoint.Info) *faul
 	}
 	a.Level = feature.AMQP10.Level()
 	a.Client = &session.Client{Links: true}
+	a.Exact.Reauthorized = func() {
+		if t.granted.Swap(false) {
+			r.out.Notify(&exact.Answer{ID: exact.Revocation})
+		}
+	}
 	about.Protocol = "AMQP 1-0"
 	about.ChannelMax = t.ChannelMax
 	if a.Exact.Anonymous { // the sidecar's own connection must not compete with its application's

@@ -110,9 +110,11 @@ func (r *receiver) takeQuery(f *wire.Frame) *fault {
 		q.permitted = maySee(auth.Exchange)
 	case exact.AboutExchange, exact.AboutStream:
 	case exact.AboutImpersonating:
+		r.tunnel.granted.Store(true)
 		r.out.Notify(&exact.Answer{ID: q.ID, Yes: x.session.Impersonates()})
 		return nil
 	case exact.AboutPublishing:
+		r.tunnel.granted.Store(true)
 		rec := message.Record{Exchange: []byte(q.Name), RoutingKey: []byte(q.Other)}
 		answer := &exact.Answer{ID: q.ID}
 		if session.ValidateMessage(&rec) == nil { // a publish would be refused for its names, which no pattern must see

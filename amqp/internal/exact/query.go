@@ -46,6 +46,9 @@ func (x *Query) code(c *Coder) {
 // Repeatable reports whether the query may be sent again after the loss of its node.
 func (x *Query) Repeatable() bool { return x.About != AboutAPI || x.Name == "GET" }
 
+// Revocation is the ID of an Answer without a Query. It says that the earlier answers about permissions may be outdated.
+const Revocation = 0
+
 // Answer answers the Query with its ID.
 type Answer struct {
 	ID     uint64

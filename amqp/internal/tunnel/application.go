@@ -21,6 +21,8 @@ type Carrier interface {
 	AwaitStored() bool
 	// ExcusesSilence reports whether the application may miss its heartbeats at present.
 	ExcusesSilence() bool
+	// Revocations returns a number that rises whenever the user may have lost a permission.
+	Revocations() uint64
 	// RenewCredit tells the node that Application.Stalled has ended.
 	RenewCredit()
 	// Reserve waits for the memory of a large publish, unless the session has a reservation that no publish has used.

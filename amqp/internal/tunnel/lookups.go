@@ -27,8 +27,9 @@ type question struct {
 
 // lookups has a session's recent answers. It belongs to the front end's reading goroutine.
 type lookups struct {
-	granted map[question]bool
-	since   time.Time
+	granted     map[question]bool
+	since       time.Time
+	revocations uint64 // Carrier.Revocations before the oldest of them
 
 	queue  string // the last one that was looked up in this burst
 	answer *exact.Answer
@@ -64,8 +65,10 @@ func (s *Session) lookUp(cancelled <-chan struct{}, q exact.Query) *exact.Answer
 
 // confirms reports whether a question has the usual answer, and otherwise returns the answer's text.
 func (s *Session) confirms(q question, usual func(*exact.Answer) bool) (yes bool, text string) {
-	if time.Since(s.since) >= rememberFor || len(s.granted) >= rememberedMax {
+	// With a revoked permission, the node would end an anonymous link instead of rejecting one message.
+	if n := s.carrier.Revocations(); n != s.revocations || time.Since(s.since) >= rememberFor || len(s.granted) >= rememberedMax {
 		s.forget()
+		s.revocations = n
 	}
 	if s.granted[q] {
 		return true, ""

@@ -80,3 +80,22 @@ func TestAStopCountsTheMessagesBehindALookup(t *testing.T) {
 		}
 	})
 }
+
+func TestARevokedPermissionRejectsOneMessageOfAnAnonymousLink(t *testing.T) {
+	withSite(t, func(s *site) {
+		nodetest.NewUser(s.T, s.n, "ann", ".*", ".*", ".*")
+		s.bystander().declare("q")
+		anonymous, err := s.application10On(s.connect(s.address), loginOf("ann", "secret")).NewSender(s.soon(), "", nil)
+		s.must(err)
+		send := func(to string) error {
+			return anonymous.Send(s.soon(), &amqp10.Message{Properties: &amqp10.MessageProperties{To: &to}, Value: 1}, nil)
+		}
+		_ = send("/exchanges/amq.topic/key") // it has no queue
+		nodetest.Call(s.T, s.n, "PUT", "/api/permissions/%2F/ann", `{"configure":"","write":"amq.default","read":""}`, 204)
+		time.Sleep(100 * time.Millisecond)
+		if err := send("/exchanges/amq.topic/key"); err == nil || !strings.Contains(err.Error(), "unauthorized-access") {
+			s.Errorf("the forbidden message got %v", err)
+		}
+		s.must(send("/queues/q"))
+	})
+}
