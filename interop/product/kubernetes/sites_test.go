@@ -114,12 +114,16 @@ func (d *deployment) awaitBackup(primary *cluster) {
 
 // drainAllHosts drains the next host as soon as the last is free, as a cluster's upgrade does.
 func (d *deployment) drainAllHosts() {
-	d.east.use()
-	for host := 1; host <= d.east.hosts; host++ {
-		d.run(fmt.Sprintf("kubectl drain host-%d --timeout=10m; kubectl uncordon host-%[1]d", host))
+	for _, c := range d.clusters {
+		c.use()
+		for host := 1; host <= c.hosts; host++ {
+			d.run(fmt.Sprintf("kubectl drain host-%d --timeout=10m; kubectl uncordon host-%[1]d", host))
+		}
 	}
 	d.awaitPair(d.east)
-	d.east.checkSeparateHosts()
+	for _, c := range d.clusters {
+		c.checkSeparateHosts()
+	}
 }
 
 func (d *deployment) growAndShrink() {
