@@ -110,6 +110,9 @@ func (s *Service) removeFormer(ctx context.Context) error {
 		}
 	}
 	reader, err := s.o.Site.ReplaceStandby(ctx, automatic)
+	if err == nil && automatic { // again, because the leader may have recorded the setting while failover was still on
+		err = record(ctx, s.o.Groups, failoverName, "")
+	}
 	if err == nil && reader != "" {
 		err = s.o.Forget(ctx, reader)
 	}
