@@ -127,10 +127,12 @@ func (a *audit) delayedCounts(v *vhost) {
 
 func (a *audit) sessionCounts(v *vhost) {
 	reporting := 0
+	migrating := 0
 	noLocal := 0
 	clients := map[string]int{}
 	v.sessions.each(func(s *session) {
 		reporting += count(s.reports())
+		migrating += count(isMigration(s.Connection))
 		if s.subscriber != nil {
 			noLocal += s.subscriber.noLocal
 		}
@@ -142,6 +144,7 @@ func (a *audit) sessionCounts(v *vhost) {
 		noLocal += count(q.set.noLocal != "")
 	}
 	same(a, v.reporting, reporting, "sessions that publish reports")
+	same(a, v.migrating, migrating, "sessions of a migration")
 	same(a, v.noLocal, noLocal, "no-local queues and subscriptions")
 	a.must(maps.EqualFunc(v.clients, clients, func(use clientUse, n int) bool { return use.connections == n }),
 		"connections by client id are %v, counted %v", v.clients, clients)

@@ -370,6 +370,7 @@ var derived = map[string]string{
 	"vhost.clients":                "index of sessions",
 	"vhost.taps":                   "count over the bindings",
 	"vhost.reporting":              "count over the sessions",
+	"vhost.migrating":              "count over the sessions",
 	"current.actor":                "of the command at hand",
 	"vhost.reportQueues":           "index of the queues",
 	"vhost.ignoring":               "index of the queues and exchanges",

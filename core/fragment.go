@@ -213,7 +213,7 @@ func (m *Machine) FragmentUse(vhost, clientID string) FragmentUse {
 	}
 	use := v.clients[clientID]
 	return FragmentUse{
-		Sessions:       v.sessions.len() - v.reporting,
+		Sessions:       m.limitedSessions(v),
 		MaxConnections: v.MaxConnections,
 		Connections:    use.connections,
 		Sole:           use.sole != nil,

@@ -111,6 +111,10 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 		d.Control(&entry.WatchStalls{})
 		return d.Machine.WatchesStalls()
 	},
+	"a migration is refused": func(_ *testing.T, d *coretest.Driver) any {
+		effects := d.Batch(1, &entry.Attach{Vhost: "/", Connection: core.MigrationPeer + " -> pipe"})
+		return slices.ContainsFunc(effects, func(e core.Effect) bool { return e.Kind == core.EffectRefused })
+	},
 	"number of dead letters to read": func(_ *testing.T, d *coretest.Driver) any {
 		d.Batch(1, &entry.Settle{Ref: ref, Outcome: entry.Rejected, First: 1, Last: 1})
 		return len(d.Letters(1))

@@ -129,7 +129,7 @@ func (m *Machine) validateAttach(v *vhost, s *session, x *entry.AttachOwned) (Co
 		return m.quotaCode(&x.Attach), fmt.Sprintf("access to vhost '%s' refused for user '%s': session limit (%d) is reached",
 			v.Name, x.User, x.SessionsMax)
 	}
-	if text := v.checkConnectionLimit(x.User); text != "" {
+	if text := m.checkConnectionLimit(v, x.User); text != "" && !(isMigration(x.Connection) && m.has(feature.UnlimitedMigrations)) {
 		return CodeNotAllowed, text
 	}
 	return CodeOK, ""
@@ -190,6 +190,7 @@ func (m *Machine) addSession(s *session) {
 	if s.reports() {
 		v.reporting++
 	}
+	s.countMigrating(1)
 	if s.named() {
 		v.byKey[sessionKey{s.principal(), s.Key}] = s
 		if isExactKey(s.Key) {
@@ -347,6 +348,7 @@ func (m *Machine) end(s *session, how ending) {
 	if s.reports() {
 		v.reporting--
 	}
+	s.countMigrating(-1)
 	if s.named() {
 		if key := (sessionKey{s.principal(), s.Key}); v.byKey[key] == s { // else a new session has replaced s
 			delete(v.byKey, key)

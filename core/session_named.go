@@ -102,7 +102,11 @@ func processDigest(process string) uint64 { return xxhash.Sum64String(process) }
 // agree sets the session's expiry and other options to those that an attach requests.
 func (m *Machine) agree(s *session, x *entry.Attach) {
 	renewed := s.Expiry != x.Expiry
-	s.Connection = x.Connection
+	if s.Connection != x.Connection {
+		s.countMigrating(-1)
+		s.Connection = x.Connection
+		s.countMigrating(1)
+	}
 	s.Expiry = x.Expiry
 	s.KeepInFlight = x.KeepInFlight
 	s.KeepOnClose = x.KeepOnClose

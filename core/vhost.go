@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/route"
@@ -224,6 +225,10 @@ type vhost struct {
 	//
 	// Invariant: the number of sessions on which nodes publish their reports.
 	reporting int
+	// migrating does not count against MaxConnections: a migration has a session for each queue that it forwards.
+	//
+	// Invariant: the number of a migration's sessions.
+	migrating int
 
 	// noLocal lets a publish skip the check for no-local.
 	//
@@ -444,9 +449,29 @@ func (v *vhost) checkQueueLimit(name string) (Code, string) {
 }
 
 // checkConnectionLimit returns an error text if the vhost has reached its connection limit, or "".
-func (v *vhost) checkConnectionLimit(user string) string {
-	if v.MaxConnections == none || int64(v.sessions.len()-v.reporting-v.kept) < v.MaxConnections {
+func (m *Machine) checkConnectionLimit(v *vhost, user string) string {
+	if v.MaxConnections == none || int64(m.limitedSessions(v)-v.kept) < v.MaxConnections {
 		return ""
 	}
 	return fmt.Sprintf("access to vhost '%s' refused for user '%s': connection limit (%d) is reached", v.Name, user, v.MaxConnections)
+}
+
+// MigrationPeer stands in place of the client's address in the connection names of a cluster's own migration.
+const MigrationPeer = "understudy migration"
+
+func isMigration(connection string) bool { return strings.HasPrefix(connection, MigrationPeer+" -> ") }
+
+// countMigrating adds a session to (n = 1) or removes it from (n = -1) those of its vhost's migration, if it is one.
+func (s *session) countMigrating(n int) {
+	if isMigration(s.Connection) {
+		s.vhost.migrating += n
+	}
+}
+
+// limitedSessions returns the number of a vhost's sessions that are not the broker's own.
+func (m *Machine) limitedSessions(v *vhost) int {
+	if m.has(feature.UnlimitedMigrations) {
+		return v.sessions.len() - v.reporting - v.migrating
+	}
+	return v.sessions.len() - v.reporting
 }

@@ -2,14 +2,16 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/understudy-mq/understudy/cmd/internal/admin/migrate"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
-	"github.com/understudy-mq/understudy/cmd/internal/tools/migrate"
 )
 
 const exampleArguments = "http://admin:PASSWORD@rabbit.example.com:15672"
@@ -43,7 +45,10 @@ func importMigration() *cobra.Command {
 			}
 			x.client = c
 			x.file = "RabbitMQ's definitions"
-			if err := x.importText(text); err != nil || bridges == 0 {
+			if err := x.importText(text); err != nil {
+				return err
+			}
+			if err := removeStale(c, there, text, x.dry); err != nil || bridges == 0 {
 				return err
 			}
 			fmt.Fprintf(c.Progress, "Shovels and federation upstreams (%d) stay at RabbitMQ until you move them: see understudy migrate bridges\n", bridges)
@@ -52,6 +57,26 @@ func importMigration() *cobra.Command {
 	cmd.Example = "  understudy migrate import " + exampleArguments
 	x.addFlags(cmd)
 	return cmd
+}
+
+// removeStale completes an import, and reports the objects that RabbitMQ has deleted since the last one.
+func removeStale(c *client, there *adminclient.Client, imported []byte, dry bool) error {
+	c.Activity = "comparing the definitions"
+	list, err := migrate.Agree(c.Do, there.Get, imported, dry)
+	for _, x := range list {
+		outcome := "so it is removed here"
+		if x.Kept != "" {
+			outcome = "but is kept here (" + x.Kept + "): delete it by hand"
+		} else if dry {
+			outcome = "so it would be removed here"
+		}
+		fmt.Fprintln(c.Progress, console.Cell(fmt.Sprintf("vhost '%s': %s was deleted at RabbitMQ, %s", x.Vhost, x.Object, outcome)))
+	}
+	if errors.As(err, new(api.NotFound)) {
+		fmt.Fprintln(c.Progress, "This cluster's version cannot record the import: delete here whatever RabbitMQ has deleted since an earlier one.")
+		return nil
+	}
+	return err
 }
 
 func migrateBridges() *cobra.Command {

@@ -19,7 +19,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	goldap "github.com/go-ldap/ldap/v3"
 
-	"github.com/understudy-mq/understudy/cmd/internal/tools/migrate"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/migrate"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 

@@ -9,11 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/understudy-mq/understudy/cmd/internal/admin/migrate"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
-	"github.com/understudy-mq/understudy/cmd/internal/tools/migrate"
 )
 
 // migrationVerb returns a subcommand with the flag that selects vhosts.
@@ -64,7 +64,7 @@ func beginMigration(use, mode, short string) *cobra.Command {
 	x.add(cmd)
 	if mode == api.MigrationMove {
 		cmd.Flags().BoolVar(&x.AllowAutoDelete, "allow-auto-delete", false,
-			"accept durable auto-delete queues, which can lose messages if they have consumers at both brokers")
+			"has no effect: durable auto-delete queues only cause a warning")
 	}
 	return cmd
 }

@@ -48,7 +48,10 @@ func printMigrations(c *client, rows []api.Migration) error {
 		if m.Mode == api.MigrationReturn || m.Mode == api.MigrationTried {
 			remaining = "Remaining here"
 		}
-		printMigrationLines(c, "Not carried", m.Notes)
+		printMigrationLines(c, "Blockers", m.Blockers)
+		printMigrationLines(c, "Not carried", slices.Concat(m.NotCarried, m.Notes))
+		stuck := func(line string) bool { return slices.Contains(m.Stuck, line) }
+		printMigrationLines(c, "Different definitions", slices.DeleteFunc(m.Differences, stuck))
 		printMigrationLines(c, remaining, slices.Concat(m.Stuck, m.Remaining))
 	}
 	return nil

@@ -477,6 +477,13 @@ const (
 	TracedTransactions Gate = 7
 )
 
+// The changes of feature level 7 that concern migrations.
+const (
+	// Before: a migration's sessions count against its vhost's max-connections.
+	// After: they neither count nor are refused.
+	UnlimitedMigrations Gate = 7
+)
+
 // The changes of feature level 7 that concern timers.
 const (
 	// Before: stalls, outages, moves and blocked input count against clients, and a queue's expiry deletes overdue dead letters.

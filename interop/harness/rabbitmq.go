@@ -33,6 +33,8 @@ type RabbitMQ struct {
 	sbin string // the directory of its programs
 	env  []string
 	cmd  *exec.Cmd // nil while it does not run
+
+	withoutStatistics bool
 }
 
 // StartRabbitMQ starts a RabbitMQ of one node, and returns the URLs of its HTTP API and of its AMQP
@@ -111,6 +113,7 @@ func startRabbitMQs(t testing.TB, sbin, path string, configs, plugins []string) 
 		}
 		r := &RabbitMQ{Admin: "http://" + addresses[1], URL: "amqp://guest:guest@" + addresses[0] + "/", t: t, dir: dir, sbin: sbin}
 		r.Peer = addresses[2]
+		r.withoutStatistics = strings.Contains(config, "disable_metrics_collector = true")
 		r.env = append(os.Environ(), "HOME="+home, "PATH="+path, "RABBITMQ_NODENAME="+name+"@localhost", "RABBITMQ_CONF_ENV_FILE=/dev/null",
 			"RABBITMQ_CONFIG_FILE="+filepath.Join(dir, "rabbitmq"), "RABBITMQ_ENABLED_PLUGINS_FILE="+filepath.Join(dir, "enabled_plugins"),
 			"RABBITMQ_MNESIA_BASE="+dir, "RABBITMQ_LOG_BASE="+dir, "RABBITMQ_PID_FILE="+filepath.Join(dir, "pid"),
@@ -124,6 +127,19 @@ func startRabbitMQs(t testing.TB, sbin, path string, configs, plugins []string) 
 		all = append(all, r)
 	}
 	return all
+}
+
+// Errors returns the lines of RabbitMQ's log that have the level error.
+func (r *RabbitMQ) Errors() (lines []string) {
+	files, _ := filepath.Glob(filepath.Join(r.dir, "*@localhost.log")) // the pattern is valid
+	if len(files) != 1 {
+		r.t.Fatalf("RabbitMQ's logs are %q", files)
+	}
+	text, err := os.ReadFile(files[0])
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return slices.DeleteFunc(strings.Split(string(text), "\n"), func(line string) bool { return !strings.Contains(line, "[error]") })
 }
 
 // Start starts RabbitMQ with its existing data, and waits until it serves.
@@ -149,7 +165,8 @@ func (r *RabbitMQ) Start() {
 	for end := time.Now().Add(rabbitMQBoot); ; time.Sleep(200 * time.Millisecond) {
 		// RabbitMQ's API responds before it has the nodes' statistics.
 		text, err := ask(t.Context(), http.MethodGet, r.Admin+"/api/nodes?columns=name,os_pid", nil)
-		if n := strings.Count(string(text), `"os_pid"`); err == nil && n > 0 && n == strings.Count(string(text), `"name"`) {
+		n := strings.Count(string(text), `"os_pid"`)
+		if err == nil && (r.withoutStatistics || (n > 0 && n == strings.Count(string(text), `"name"`))) {
 			return
 		}
 		if out, _ := os.ReadFile(log.Name()); time.Now().After(end) || strings.Contains(string(out), "BOOT FAILED") {

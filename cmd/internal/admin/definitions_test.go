@@ -45,6 +45,12 @@ func (f *fake) SetMigration(_ context.Context, by, vhost string, x api.NewMigrat
 	return f.called("%s sets the migration of %s to %s", by, vhost, x.Mode)
 }
 
+func (f *fake) Agreed(context.Context, string) (api.Agreed, error) { return api.Agreed{}, nil }
+
+func (f *fake) SetAgreed(_ context.Context, vhost string, _ api.Agreed) error {
+	return f.called("set the agreed definitions of %s", vhost)
+}
+
 func (f *fake) Shovels(context.Context, string) []api.Shovel { return []api.Shovel{{Name: "s"}} }
 
 func (f *fake) FederationLinks(context.Context, string) []api.FederationLink { return nil }

@@ -109,6 +109,7 @@ var purposes = map[string]string{
 	"/api/policies":                                    "policies of all vhosts",
 	"/api/migrations":                                  "the [migrations](rabbitmq.md#migrate) from RabbitMQ, with each queue's messages and consumers; `?vhost=` selects",
 	"/api/migrations/{vhost}":                          "starts a vhost's trial or migration, or changes its `mode`",
+	"/api/migrations/{vhost}/agreed":                   "the definitions on which a vhost and RabbitMQ last agreed, for `migrate import`",
 	"/api/shovels":                                     "[shovels](bridges.md) and their status",
 	"/api/shovels/{vhost}":                             "a vhost's shovels",
 	"/api/shovels/vhost/{vhost}/{name}":                "`GET` returns a shovel's status; `DELETE` deletes the shovel",

@@ -1,5 +1,7 @@
 package api
 
+import "bytes"
+
 // The modes of a migration.
 const (
 	MigrationTry    = "try"    // copies RabbitMQ's traffic, and consumes none of its messages
@@ -18,7 +20,7 @@ type NewMigration struct {
 	FromAdmin string `json:"from_admin,omitempty"` // the URL of RabbitMQ's management API
 	Queues    string `json:"queues,omitempty"`     // a regular expression that selects queues; "" for all
 	Prefetch  int    `json:"prefetch,omitempty"`   // the limit on each queue's messages in flight
-	// AllowAutoDelete permits durable auto-delete queues, which must never have consumers at both brokers.
+	// AllowAutoDelete has no effect. Durable auto-delete queues only cause a warning.
 	AllowAutoDelete bool `json:"allow_auto_delete,omitempty"`
 }
 
@@ -44,6 +46,18 @@ type Migration struct {
 	Stuck     []string `json:"stuck"`
 	// Settled is set in the modes finish and return, once Remaining has been empty for a minute.
 	Settled bool `json:"settled"`
+	// Blockers and NotCarried are the findings of `migrate check` for the vhost. Checking is set until its first run has ended.
+	Blockers   []string `json:"blockers"`
+	NotCarried []string `json:"not_carried"`
+	Checking   bool     `json:"checking,omitempty"`
+	// Differences name the definitions that have changed at only one broker. Those of the broker that is being emptied
+	// are in Stuck too.
+	Differences []string `json:"differences"`
+}
+
+// Lists returns all lists of lines.
+func (m *Migration) Lists() []*[]string {
+	return []*[]string{&m.Notes, &m.Remaining, &m.Stuck, &m.Blockers, &m.NotCarried, &m.Differences}
 }
 
 // IsTrial reports whether the vhost's messages are copies.
@@ -59,4 +73,21 @@ type MigratingQueue struct {
 	Towards        string `json:"towards,omitempty"` // "here" or "there" while messages are forwarded
 	Obstacle       string `json:"obstacle,omitempty"`
 	Stranded       int    `json:"stranded"` // the messages that reach no consumer because of the migration
+}
+
+// Agreed is the body of /api/migrations/VHOST/agreed: the definitions on which the vhost and RabbitMQ last agreed.
+type Agreed struct {
+	Parts     []AgreedPart `json:"parts"`
+	Migrating bool         `json:"migrating,omitempty"` // a migration runs, so the record cannot be replaced
+}
+
+// AgreedPart is a part of that record, in a form that only `understudy migrate` reads.
+type AgreedPart struct {
+	Origin  string `json:"origin"`
+	Entries []byte `json:"entries"`
+}
+
+// Equal reports whether two parts have the same content.
+func (p AgreedPart) Equal(q AgreedPart) bool {
+	return p.Origin == q.Origin && bytes.Equal(p.Entries, q.Entries)
 }

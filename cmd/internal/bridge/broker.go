@@ -13,12 +13,13 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 // The names of a migration's connections, in the cluster and in `migrate follow`.
 const (
-	MigrationTitle = "understudy migration"
+	MigrationTitle = core.MigrationPeer
 	FollowTitle    = "understudy migrate follow"
 )
 
@@ -30,6 +31,7 @@ type Broker struct {
 	world *world
 	at    place
 	by    caller
+	pools [2]*pool // for sources and destinations; see Shared
 }
 
 // ParseBroker returns the Broker at a URI, for a command that runs in its user's own process. A nil network
@@ -46,7 +48,7 @@ func ParseBroker(uri string, network platform.Network) (Broker, error) {
 	if network != nil {
 		guard.UseNetwork(network)
 	}
-	return Broker{&world{guard: guard}, at, caller{vhost: defaultVhost, title: FollowTitle}}, nil
+	return Broker{world: &world{guard: guard}, at: at, by: caller{vhost: defaultVhost, title: FollowTitle, sockets: &sockets{}}}, nil
 }
 
 // Vhost returns the vhost that the URI names, or "".
@@ -57,6 +59,9 @@ func (b Broker) In(vhost string) Broker {
 	b.at.vhost = vhost
 	return b
 }
+
+// Remote reports whether connections to the broker use the network.
+func (b Broker) Remote() bool { return !b.at.here() }
 
 // Address returns the broker's host and port.
 func (b Broker) Address() string { return net.JoinHostPort(b.at.host, b.at.port) }
@@ -112,7 +117,9 @@ func (b Broker) API(base string) (*API, error) {
 		at.host, at.port, _ = net.SplitHostPort(address)
 		at.secure = u.Scheme == "https"
 		at.mechanisms = nil // HTTP always uses the password
-		return b.world.dial(ctx, at, b.by)
+		by := b.by
+		by.sockets = nil
+		return b.world.dial(ctx, at, by)
 	}
 	return &API{b, strings.TrimSuffix(base, "/"), &http.Transport{DialContext: dial, DialTLSContext: dial, DisableCompression: true}}, nil
 }

@@ -51,6 +51,9 @@ func (w *world) dial(ctx context.Context, p place, by caller) (net.Conn, error) 
 		_ = nc.Close()
 		return nil, err
 	}
+	if by.sockets != nil {
+		nc = by.sockets.add(nc, p.vhostOr(by.vhost))
+	}
 	if config == nil {
 		return nc, nil
 	}
@@ -77,6 +80,9 @@ type caller struct {
 	vhost, user string // the bridge's vhost and owner
 	title       string
 	session     session
+	pool        *pool // nil unless it shares a connection
+	// sockets has the open AMQP connections of a Broker; may be nil.
+	sockets *sockets
 }
 
 // session describes the named session in which an Understudy broker keeps the state of a bridge's

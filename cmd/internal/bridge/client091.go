@@ -17,23 +17,22 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// The channels of a client091. A broker's error closes the channel, so methods that may fail use
-// the side channel.
-const (
-	mainChannel = 1
-	sideChannel = 2
-	classBasic  = 60
-)
+const classBasic = 60
 
 // client091 is an AMQP 0-9-1 connection that passes properties and bodies on as bytes.
 type client091 struct {
 	*socket
-	frameMax int
-	cluster  string // the broker's name
-	ours     bool   // the broker is an Understudy and the session is named
+	// A broker's error closes the channel, so methods that may fail use the side channel.
+	main, side uint16
+	frameMax   int
+	channelMax int
+	cluster    string // the broker's name
+	ours       bool   // the broker is an Understudy and the session is named
 	// event receives messages, and the methods that are not replies to a call. It runs in the reading
 	// goroutine.
 	event func(m wire.Method, content *parcel)
+	// dispatch receives all methods but the connection's close, in the reading goroutine.
+	dispatch func(channel uint16, m wire.Method, content *parcel)
 
 	mu      sync.Mutex
 	replies map[uint16]chan wire.Method // by channel, for the calls in progress
@@ -41,6 +40,13 @@ type client091 struct {
 
 func (w *world) open091(ctx context.Context, p place, by caller, c *client091) error {
 	c.replies = map[uint16]chan wire.Method{}
+	if c.dispatch == nil {
+		c.dispatch = c.receive
+	}
+	if by.pool != nil {
+		return by.pool.join(ctx, w, p, by, c)
+	}
+	c.main, c.side = 1, 2
 	err := w.connect(ctx, p, by, func(s *socket) error {
 		c.socket = s
 		c.frameMax = frameBytesMax
@@ -107,8 +113,9 @@ func (c *client091) tune(offer *wire.ConnectionTune, p place) {
 		interval = min(interval, offered)
 	}
 	channels := cmp.Or(offer.ChannelMax, 1<<16-1)
+	c.channelMax = int(min(cmp.Or(p.channelMax, channels), channels))
 	c.method(0, &wire.ConnectionTuneOk{
-		ChannelMax: min(cmp.Or(p.channelMax, channels), channels),
+		ChannelMax: uint16(c.channelMax),
 		FrameMax:   uint32(c.frameMax),
 		Heartbeat:  uint16(interval / time.Second),
 	})
@@ -165,9 +172,19 @@ func (c *client091) nextMethod() (uint16, wire.Method, error) {
 	return f.Channel, m, m.Decode(arguments)
 }
 
-// nextContent reads a content header and its body. Only the main channel carries content.
-func (c *client091) nextContent() (*parcel, error) {
-	f, err := c.nextFrame(wire.FrameHeader)
+// nextContentFrame returns the next frame of a channel's message. A frame of another channel would give the message
+// another queue's content.
+func (c *client091) nextContentFrame(channel uint16, kind uint8) (wire.Frame, error) {
+	f, err := c.nextFrame(kind)
+	if err == nil && f.Channel != channel {
+		err = errors.New("the broker has interleaved the messages of two channels")
+	}
+	return f, err
+}
+
+// nextContent reads a content header and its body.
+func (c *client091) nextContent(channel uint16) (*parcel, error) {
+	f, err := c.nextContentFrame(channel, wire.FrameHeader)
 	if err != nil {
 		return nil, err
 	}
@@ -180,7 +197,7 @@ func (c *client091) nextContent() (*parcel, error) {
 	}
 	m := &parcel{properties: h.Properties, size: len(h.Properties) + int(h.BodySize)}
 	for uint64(len(m.body)) < h.BodySize {
-		if f, err = c.nextFrame(wire.FrameBody); err != nil {
+		if f, err = c.nextContentFrame(channel, wire.FrameBody); err != nil {
 			return nil, err
 		}
 		if m.body == nil {
@@ -199,29 +216,36 @@ func (c *client091) read() error {
 		if err != nil {
 			return err
 		}
+		var content *parcel
 		switch x := m.(type) {
 		case *wire.ConnectionClose:
 			return refusal091(x.ReplyCode, x.ReplyText)
 		case *wire.ConnectionCloseOk:
 			return errClosed
 		case *wire.BasicDeliver, *wire.BasicGetOk, *wire.BasicReturn:
-			content, err := c.nextContent()
-			if err != nil {
+			if content, err = c.nextContent(channel); err != nil {
 				return err
 			}
-			c.event(m, content)
-		case *wire.BasicAck, *wire.BasicNack, *wire.BasicCancel, *wire.BasicGetEmpty, *wire.ConnectionBlocked, *wire.ConnectionUnblocked:
-			c.event(m, nil)
-		case *wire.ChannelFlow:
-			c.method(channel, &wire.ChannelFlowOk{Active: x.Active})
-		case *wire.ChannelClose:
-			c.method(channel, &wire.ChannelCloseOk{})
-			if !c.reply(channel, m) && channel == mainChannel {
-				c.event(m, nil)
-			}
-		default:
-			c.reply(channel, m)
 		}
+		c.dispatch(channel, m, content)
+	}
+}
+
+// receive passes a method to the call that waits for it, or to event.
+func (c *client091) receive(channel uint16, m wire.Method, content *parcel) {
+	switch x := m.(type) {
+	case *wire.BasicDeliver, *wire.BasicGetOk, *wire.BasicReturn, *wire.BasicAck, *wire.BasicNack, *wire.BasicCancel, *wire.BasicGetEmpty,
+		*wire.ConnectionBlocked, *wire.ConnectionUnblocked:
+		c.event(m, content)
+	case *wire.ChannelFlow:
+		c.method(channel, &wire.ChannelFlowOk{Active: x.Active})
+	case *wire.ChannelClose:
+		c.method(channel, &wire.ChannelCloseOk{})
+		if !c.reply(channel, m) && channel == c.main {
+			c.event(m, nil)
+		}
+	default:
+		c.reply(channel, m)
 	}
 }
 
@@ -264,9 +288,9 @@ func (c *client091) request(ctx context.Context, channel uint16, frames []byte) 
 
 // aside calls methods on a temporary channel, so that an error leaves the main channel open.
 func (c *client091) aside(ctx context.Context, methods ...wire.Method) (wire.Method, error) {
-	reply, err := c.call(ctx, sideChannel, append([]wire.Method{&wire.ChannelOpen{}}, methods...)...)
+	reply, err := c.call(ctx, c.side, append([]wire.Method{&wire.ChannelOpen{}}, methods...)...)
 	if err == nil {
-		_, err = c.call(ctx, sideChannel, &wire.ChannelClose{ReplyCode: 200})
+		_, err = c.call(ctx, c.side, &wire.ChannelClose{ReplyCode: 200})
 	}
 	return reply, err
 }
@@ -290,5 +314,13 @@ func (c *client091) ensure(ctx context.Context, t *terminus) (int, error) {
 
 // leave closes the connection in good order, which also ends a named session.
 func (c *client091) leave() {
-	c.closeWith(wire.AppendMethod(nil, 0, &wire.ConnectionClose{ReplyCode: 200}))
+	if c.carrier == nil {
+		c.closeWith(wire.AppendMethod(nil, 0, &wire.ConnectionClose{ReplyCode: 200}))
+		return
+	}
+	c.stopHolding()
+	ctx, cancel := context.WithTimeout(context.Background(), partingTimeout)
+	defer cancel()
+	_, _ = c.call(ctx, c.main, &wire.ChannelClose{ReplyCode: 200}) // abort closes it in any case, but does not wait
+	c.abort()
 }

@@ -50,6 +50,7 @@ func (c *Control) connected(ctx context.Context) (_ *client, err error) {
 // About describes one connection of a Control.
 type About struct {
 	Cluster, Version string
+	Understudy       bool
 	Lost             <-chan struct{} // is closed when the connection ends
 }
 
@@ -61,6 +62,8 @@ func (c *Control) Connect(ctx context.Context) (about About, err error) {
 	}
 	about.Cluster, _ = open.conn.Properties["cluster_name"].(string)
 	about.Version, _ = open.conn.Properties["version"].(string)
+	capabilities, _ := open.conn.Properties["capabilities"].(amqp.Table)
+	about.Understudy = capabilities["session_resumption"] == true
 	about.Lost = open.gone
 	return about, nil
 }

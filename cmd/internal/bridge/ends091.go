@@ -48,7 +48,7 @@ func (w *world) source091(ctx context.Context, at place, from *terminus, by call
 	}
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	_, err := s.call(ctx, mainChannel, &wire.ChannelOpen{})
+	_, err := s.call(ctx, s.main, &wire.ChannelOpen{})
 	if err == nil && from.exchange != nil {
 		err = s.bind(ctx, from, by)
 	} else if err == nil {
@@ -65,7 +65,7 @@ func (w *world) source091(ctx context.Context, at place, from *terminus, by call
 // run's unacknowledged deliveries, which does not count as a failed delivery.
 func (s *source091) count(ctx context.Context, from *terminus) (err error) {
 	if s.ours {
-		_, err = s.call(ctx, mainChannel, &wire.BasicRecover{Requeue: true})
+		_, err = s.call(ctx, s.main, &wire.BasicRecover{Requeue: true})
 	}
 	if err == nil {
 		s.backlog, err = s.ensure(ctx, from)
@@ -86,7 +86,7 @@ func (s *source091) bind(ctx context.Context, from *terminus, by caller) (err er
 		})
 	}
 	if s.ours || refusedWith(err, amqp.AccessRefused) {
-		reply, err = s.call(ctx, mainChannel, &wire.QueueDeclare{Exclusive: true})
+		reply, err = s.call(ctx, s.main, &wire.QueueDeclare{Exclusive: true})
 	}
 	if err != nil {
 		return err
@@ -137,7 +137,7 @@ func (s *source091) consume(ctx context.Context, tag string, arguments amqp.Tabl
 	}
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	_, err := s.call(ctx, mainChannel, &wire.BasicQos{PrefetchCount: uint16(cmp.Or(s.window, cap(s.deliveries)))},
+	_, err := s.call(ctx, s.main, &wire.BasicQos{PrefetchCount: uint16(cmp.Or(s.window, cap(s.deliveries)))},
 		&wire.BasicConsume{Queue: s.queue, ConsumerTag: s.tag, Arguments: message.AppendTable(nil, t)})
 	if offset == nil && refusesPriority(err) {
 		return errStream
@@ -180,11 +180,11 @@ func (s *source091) messages() <-chan *parcel { return s.deliveries }
 func (s *source091) countsReturns() bool { return !s.ours }
 
 func (s *source091) settle(m *parcel) {
-	s.method(mainChannel, &wire.BasicAck{DeliveryTag: m.tag, Multiple: true})
+	s.method(s.main, &wire.BasicAck{DeliveryTag: m.tag, Multiple: true})
 }
 
 func (s *source091) ping(ctx context.Context) error {
-	_, err := s.call(ctx, mainChannel, &wire.BasicQos{PrefetchCount: uint16(cap(s.deliveries))})
+	_, err := s.call(ctx, s.main, &wire.BasicQos{PrefetchCount: uint16(cap(s.deliveries))})
 	return err
 }
 
@@ -192,8 +192,8 @@ func (s *source091) ping(ctx context.Context) error {
 // because a requeue by the close would count as a failed delivery.
 func (s *source091) leave() {
 	if s.ours {
-		s.method(mainChannel, &wire.BasicCancel{ConsumerTag: s.tag, NoWait: true})
-		s.method(mainChannel, &wire.BasicRecover{Requeue: true})
+		s.method(s.main, &wire.BasicCancel{ConsumerTag: s.tag, NoWait: true})
+		s.method(s.main, &wire.BasicRecover{Requeue: true})
 	}
 	s.client091.leave()
 }
@@ -218,7 +218,7 @@ func (w *world) destination091(ctx context.Context, at place, to *terminus, by c
 
 func (d *destination091) open(ctx context.Context) error {
 	if d.isOpen.Swap(false) {
-		_, _ = d.call(ctx, mainChannel, &wire.ChannelClose{ReplyCode: 200}) // if this fails, so does the next call
+		_, _ = d.call(ctx, d.main, &wire.ChannelClose{ReplyCode: 200}) // if this fails, so does the next call
 	}
 	discard(d.outcome)
 	d.learned = learned{}
@@ -227,7 +227,7 @@ func (d *destination091) open(ctx context.Context) error {
 		_, err = d.ensure(ctx, d.to)
 	}
 	if err == nil {
-		_, err = d.call(ctx, mainChannel, &wire.ChannelOpen{}, &wire.ConfirmSelect{})
+		_, err = d.call(ctx, d.main, &wire.ChannelOpen{}, &wire.ConfirmSelect{})
 	}
 	d.isOpen.Store(err == nil)
 	return err
@@ -312,7 +312,7 @@ func (d *destination091) send(m *parcel, mustRoute bool) error {
 	if d.ours {
 		out.properties = message.AddHeader(out.properties, headerDedup, m.id)
 	}
-	head := wire.AppendHeader(nil, mainChannel, classBasic, uint64(len(out.body)), out.properties)
+	head := wire.AppendHeader(nil, d.main, classBasic, uint64(len(out.body)), out.properties)
 	if len(head) > d.frameMax || len(out.key) > 255 || len(out.exchange) > 255 {
 		return fmt.Errorf("AMQP 0-9-1 allows a routing key of 255 bytes and, at this broker, properties of %d; the message has %d and %d",
 			d.frameMax, len(out.key), len(head))
@@ -322,9 +322,9 @@ func (d *destination091) send(m *parcel, mustRoute bool) error {
 		RoutingKey: []byte(out.key),
 		Mandatory:  !d.to.private && (mustRoute || d.to.queue != "" || d.to.unchanged || out.exchange == ""),
 	}
-	pieces := [][]byte{wire.AppendMethod(nil, mainChannel, publish), head}
+	pieces := [][]byte{wire.AppendMethod(nil, d.main, publish), head}
 	for piece := range slices.Chunk(out.body, d.frameMax-wire.FrameOverhead) {
-		around := wire.AppendAroundBody(nil, mainChannel, len(piece))
+		around := wire.AppendAroundBody(nil, d.main, len(piece))
 		pieces = append(pieces, around[:len(around)-1], piece, around[len(around)-1:])
 	}
 	d.write(pieces...)

@@ -14,6 +14,9 @@ const (
 	MigrationName      = "rabbitmq"
 )
 
+// ComponentAgreed is that of the hidden parameters with the definitions on which a vhost and RabbitMQ last agreed.
+const ComponentAgreed = "migration-agreed"
+
 // MigrationJob gives Options.Migrate the definition and the status of a bridge.
 type MigrationJob struct {
 	Bridge
@@ -22,10 +25,11 @@ type MigrationJob struct {
 
 // MigrationBrokers returns the broker at a URI, and a vhost of this cluster, with the rights of a migration's owner.
 func (s *Supervisor) MigrationBrokers(vhost, owner, uri string) (there, here Broker, err error) {
-	here = Broker{&s.world, place{vhost: vhost}, caller{vhost: vhost, user: owner, title: MigrationTitle}}
+	here = Broker{world: &s.world, at: place{vhost: vhost}, by: caller{vhost: vhost, user: owner, title: MigrationTitle}}
 	there, err = ParseBroker(uri, nil)
 	there.world = here.world
 	there.by = here.by
+	there.by.sockets = &sockets{}
 	return there.In(cmp.Or(there.Vhost(), vhost)), here, err
 }
 

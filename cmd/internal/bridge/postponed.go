@@ -123,7 +123,7 @@ func (p *Postponer) declare(x *Postponed) error {
 	}
 	target := x.ToExchange
 	if x.ToQueue != "" {
-		target = movedExchange(x.ToQueue, "")
+		target = MovedExchange(x.ToQueue, "")
 		if bound, err := p.to.bindAlone(target, x.ToQueue); !bound {
 			return errors.Join(fmt.Errorf("the queue '%s' is missing or cannot be bound: import the definitions", x.ToQueue), err)
 		}

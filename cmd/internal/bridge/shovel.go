@@ -102,10 +102,11 @@ type terminus struct {
 	consumerTag   string
 	exchange, key *string // nil keeps each message's own exchange or routing key
 	predeclared   bool
-	unchanged     bool   // messages go from one queue to another as they are; see unchanged.go
-	address       string // AMQP 1.0 only
-	private       bool   // the queue is another connection's, and its messages end with it
-	copies        bool   // the messages are a trial's, and keep their user-id
+	unchanged     bool                      // messages go from one queue to another as they are; see unchanged.go
+	address       string                    // AMQP 1.0 only
+	private       bool                      // the queue is another connection's, and its messages end with it
+	copies        bool                      // the messages are a trial's, and keep their user-id
+	listed        func(queue string) Listed // as in TransferOptions; may be nil
 
 	properties, annotations, applicationProperties map[string]any // string values to set on each AMQP 1.0 message
 }

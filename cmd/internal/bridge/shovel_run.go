@@ -79,7 +79,7 @@ func (s *shovel) close(ctx context.Context, src source, done bool) {
 		return
 	}
 	if buffer, is := src.(*source091); is && s.source.exchange != nil {
-		buffer.method(mainChannel, &wire.QueueDelete{Queue: buffer.queue, NoWait: true})
+		buffer.method(buffer.main, &wire.QueueDelete{Queue: buffer.queue, NoWait: true})
 	}
 	src.leave()
 }

@@ -22,7 +22,8 @@ var errClosed = errors.New("the connection is closed")
 // socket is the connection under a client of either protocol. Writes are queued and never block,
 // so a broker that stops reading stalls no caller; the callers bound how much they queue.
 type socket struct {
-	conn    net.Conn
+	conn    net.Conn // nil if there is a carrier
+	carrier *share   // nil unless the client has channels of a shared connection
 	in      *bufio.Reader
 	timeout time.Duration // for a read, 0 for none; it belongs to the reading goroutine
 
@@ -89,6 +90,10 @@ func (s *socket) take(n int) ([]byte, error) {
 
 // write queues byte slices to be written contiguously. The caller must not change them afterwards.
 func (s *socket) write(pieces ...[]byte) {
+	if s.carrier != nil {
+		s.carrier.carry(pieces...)
+		return
+	}
 	s.mu.Lock()
 	s.queued = append(s.queued, pieces...)
 	s.mu.Unlock()
@@ -141,7 +146,11 @@ func (s *socket) fail(reason error) {
 	s.ending.Do(func() {
 		s.reason = reason
 		close(s.gone)
-		_ = s.conn.Close()
+		if s.carrier != nil {
+			s.carrier.close()
+		} else {
+			_ = s.conn.Close()
+		}
 	})
 }
 

@@ -28,6 +28,8 @@ type TransferOptions struct {
 	// Private is set if the destination ends with its client. Messages that arrive later are dropped.
 	Private  bool
 	Prefetch int
+	// Listed looks a queue up at the destination's broker. It saves requests that the broker would log as errors.
+	Listed func(queue string) Listed
 	// Inspect sees each message before it is sent, and returns false to drop it.
 	Inspect func(context.Context, *Envelope) bool
 	// SetAside reports a message that the destination can never take, and the source's queue that has it now.
@@ -35,11 +37,23 @@ type TransferOptions struct {
 	Moved    func() // is called for each confirmed message
 }
 
+// Listed is the state of a queue in a recent listing.
+type Listed int
+
+// The states of a queue. Unlisted says nothing about it.
+const (
+	Unlisted Listed = iota
+	Absent
+	Present
+	Exclusive
+)
+
 // Envelope has the addresses of a message. TransferOptions.Inspect may change Key and ReplyTo.
 type Envelope struct {
 	Exchange, Key, ReplyTo string
 	DeadLettered           bool
 	Received               time.Time
+	Bytes                  int // of the body
 }
 
 // Transfer moves messages from one queue to another, unchanged. It forwards every delivery at once, and
@@ -85,7 +99,8 @@ func BoundPrefetch(n int) int { return min(max(n, 1), prefetchMax) }
 func IsSetAside(queue string) bool { return strings.HasSuffix(queue, asideSuffix) }
 
 // as returns the identity of one end. Its session has the same id in every process.
-func (o *TransferOptions) as(b Broker, end, expirySeconds string) caller {
+func (o *TransferOptions) as(b Broker, shared *pool, end, expirySeconds string) caller {
+	b.by.pool = shared
 	id := sha256.Sum256(fmt.Appendf(nil, "%s\x00%s\x00%s", o.From, o.To, o.Source))
 	b.by.session = session{fmt.Sprintf("migration-%x-%s", id[:12], end), expirySeconds, "any"}
 	return b.by
@@ -96,12 +111,12 @@ func OpenTransfer(ctx context.Context, o TransferOptions) (*Transfer, error) {
 	t := &Transfer{local: o.From.at.here(), ended: make(chan struct{})}
 	t.obstacle.Store(new(error))
 	copies := o.Destination == ""
-	to := &terminus{queue: o.Destination, predeclared: true, unchanged: !copies, private: o.Private, copies: copies}
+	to := &terminus{queue: o.Destination, predeclared: true, unchanged: !copies, private: o.Private, copies: copies, listed: o.Listed}
 	t.to = &outlet{
 		delay:  time.Second,
 		report: func(_ string, reason error) { t.obstacle.Store(&reason) },
 		dial: func(ctx context.Context, _ int) (destination, error) {
-			return o.To.world.destination091(ctx, o.To.at, to, o.as(o.To, "to", "60"), o.Prefetch)
+			return o.To.world.destination091(ctx, o.To.at, to, o.as(o.To, o.To.pools[1], "to", "60"), o.Prefetch)
 		},
 	}
 	if err := t.to.connect(ctx); err != nil {
@@ -109,7 +124,7 @@ func OpenTransfer(ctx context.Context, o TransferOptions) (*Transfer, error) {
 	}
 	// The source's session expires soon, because its deliveries may be needed by consumers at the source.
 	from := &terminus{queue: o.Source, predeclared: true, unchanged: true}
-	s, err := o.From.world.source091(ctx, o.From.at, from, o.as(o.From, "from", "5"), o.Prefetch)
+	s, err := o.From.world.source091(ctx, o.From.at, from, o.as(o.From, o.From.pools[0], "from", "5"), o.Prefetch)
 	if err != nil {
 		t.to.leave()
 		return nil, fmt.Errorf("source: %w", err)
@@ -150,7 +165,7 @@ func (o *TransferOptions) inspect(ctx context.Context, m *parcel) bool {
 	}
 	replyTo := string(message.Text(m.properties, message.PropReplyTo))
 	e := Envelope{
-		Exchange: originalExchange(m.exchange), Key: m.key, ReplyTo: replyTo, Received: m.arrived,
+		Exchange: originalExchange(m.exchange), Key: m.key, ReplyTo: replyTo, Received: m.arrived, Bytes: len(m.body),
 		DeadLettered: message.Header(m.properties, "x-death") != nil,
 	}
 	forward := o.Inspect(ctx, &e)
@@ -191,7 +206,7 @@ func (t *Transfer) Resize(ctx context.Context, window int) error {
 	if err := t.addConsumer(ctx, window); err != nil {
 		return err
 	}
-	t.from.method(mainChannel, &wire.BasicCancel{ConsumerTag: former, NoWait: true}) // a reply could wait behind deliveries
+	t.from.method(t.from.main, &wire.BasicCancel{ConsumerTag: former, NoWait: true}) // a reply could wait behind deliveries
 	return nil
 }
 
@@ -218,7 +233,7 @@ func (t *Transfer) Pause(ctx context.Context) error {
 		t.polling = false
 		return t.from.ping(ctx) // the answer follows the requested messages
 	}
-	_, err := t.from.call(ctx, mainChannel, &wire.BasicCancel{ConsumerTag: t.from.tag})
+	_, err := t.from.call(ctx, t.from.main, &wire.BasicCancel{ConsumerTag: t.from.tag})
 	return err
 }
 

@@ -50,6 +50,6 @@ func (s *metered) poll() {
 	unacknowledged := int(max(s.lastTag.Load(), s.acknowledgedTag) - s.acknowledgedTag)
 	for range min(max(int(s.polls.ready.Load()), 1), s.window-unacknowledged) {
 		s.polls.unanswered.Add(1)
-		s.method(mainChannel, &wire.BasicGet{Queue: s.queue})
+		s.method(s.main, &wire.BasicGet{Queue: s.queue})
 	}
 }

@@ -38,9 +38,9 @@ const (
 // IsMovedExchange reports whether an exchange only serves to put moved messages into one queue of RabbitMQ.
 func IsMovedExchange(name string) bool { return strings.HasPrefix(name, movedPrefix) }
 
-// movedExchange returns the name of the exchange that leads to a queue in place of a message's own. It ends
+// MovedExchange returns the name of the exchange that leads to a queue in place of a message's own. It ends
 // with the name of that exchange, if there is room.
-func movedExchange(queue, exchange string) string {
+func MovedExchange(queue, exchange string) string {
 	sum := sha256.Sum256([]byte(queue))
 	name := fmt.Sprintf("%s%x", movedPrefix, sum[:10])
 	if len(name)+1+len(exchange) > math.MaxUint8 {
@@ -49,7 +49,7 @@ func movedExchange(queue, exchange string) string {
 	return name + "." + exchange
 }
 
-// originalExchange reverses movedExchange. It returns any other name as it is.
+// originalExchange reverses MovedExchange. It returns any other name as it is.
 func originalExchange(name string) string {
 	rest, moved := strings.CutPrefix(name, movedPrefix)
 	if !moved {
@@ -62,7 +62,7 @@ func originalExchange(name string) string {
 // learned holds a destination's answers, until its channel is opened again.
 type learned struct {
 	impersonates *bool
-	bound        map[string]bool      // by movedExchange; false if the queue cannot be bound
+	bound        map[string]bool      // by MovedExchange; false if the queue cannot be bound
 	absentUntil  map[string]time.Time // by the names of queues
 }
 
@@ -88,7 +88,7 @@ func (d *destination091) addressUnchanged(m *parcel) error {
 	if m.exchange == "" && m.key == queue && m.header("CC") == nil && m.header("BCC") == nil {
 		return nil
 	}
-	m.exchange = movedExchange(queue, m.exchange)
+	m.exchange = MovedExchange(queue, m.exchange)
 	bound, err := d.bindAlone(m.exchange, queue)
 	if err != nil {
 		return fmt.Errorf("cannot bind queue '%s' to the exchange '%s', which keeps its messages' routing keys: %w", queue, m.exchange, err)
@@ -142,16 +142,16 @@ func (d *destination091) carryUser(m *parcel) error {
 func (d *destination091) tryImpersonation() error {
 	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
 	defer cancel()
-	if _, err := d.call(ctx, sideChannel, &wire.ChannelOpen{}, &wire.TxSelect{}); err != nil {
+	if _, err := d.call(ctx, d.side, &wire.ChannelOpen{}, &wire.TxSelect{}); err != nil {
 		return err
 	}
 	properties := message.AppendProperties(nil, &message.Properties{Set: message.PropUserID, UserID: movedPrefix + "probe"})
-	frames := wire.AppendMethod(nil, sideChannel, &wire.BasicPublish{})
-	frames = wire.AppendHeader(frames, sideChannel, classBasic, 0, properties)
-	if _, err := d.request(ctx, sideChannel, wire.AppendMethod(frames, sideChannel, &wire.TxRollback{})); err != nil {
+	frames := wire.AppendMethod(nil, d.side, &wire.BasicPublish{})
+	frames = wire.AppendHeader(frames, d.side, classBasic, 0, properties)
+	if _, err := d.request(ctx, d.side, wire.AppendMethod(frames, d.side, &wire.TxRollback{})); err != nil {
 		return err
 	}
-	_, err := d.call(ctx, sideChannel, &wire.ChannelClose{ReplyCode: 200})
+	_, err := d.call(ctx, d.side, &wire.ChannelClose{ReplyCode: 200})
 	return err
 }
 
@@ -166,7 +166,7 @@ func (d *destination091) inquire(methods ...wire.Method) error {
 // bindAlone declares a fanout exchange that leads only to a queue, and ends with it. It returns false if the
 // queue is missing, is another connection's, or stands for direct reply-to.
 func (d *destination091) bindAlone(exchange, queue string) (bool, error) {
-	if bound, known := d.learned.bound[exchange]; known || strings.HasPrefix(queue, replyToPrefix) {
+	if bound, known := d.learned.bound[exchange]; known || strings.HasPrefix(queue, replyToPrefix) || d.listed(queue) == Exclusive {
 		return bound, nil
 	}
 	err := d.inquire(
@@ -200,6 +200,9 @@ func (d *destination091) addressUnbound(m *parcel, queue string) {
 
 // hasNoQueue reports whether the broker is known to have no queue of that name.
 func (d *destination091) hasNoQueue(name string) bool {
+	if state := d.listed(name); state != Unlisted {
+		return state == Absent
+	}
 	if name == "" || time.Now().Before(d.learned.absentUntil[name]) {
 		return true
 	}
@@ -208,4 +211,11 @@ func (d *destination091) hasNoQueue(name string) bool {
 	}
 	remember(&d.learned.absentUntil, name, time.Now().Add(absenceTrusted))
 	return true
+}
+
+func (d *destination091) listed(queue string) Listed {
+	if d.to.listed == nil {
+		return Unlisted
+	}
+	return d.to.listed(queue)
 }

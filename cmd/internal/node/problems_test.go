@@ -150,8 +150,9 @@ var provokedIn = map[string][]string{
 	"bridge_holding_test.go": {api.ProblemBridgeWaits, api.ProblemSetAside},
 	"../admin/management/watch_test.go": {api.ProblemMemory, api.ProblemDisk, api.ProblemCertificate,
 		api.ProblemGuest, api.ProblemNodeSilent, api.ProblemNoLeader},
-	"../bridge/migration/migrationtest/queues_test.go": {api.ProblemStranded},
-	"../../../interop/rabbitmq/cases/disk_test.go":     {api.ProblemReadOnly},
+	"../bridge/migration/migrationtest/queues_test.go":      {api.ProblemStranded},
+	"../bridge/migration/migrationtest/definitions_test.go": {api.ProblemMigrationHarms},
+	"../../../interop/rabbitmq/cases/disk_test.go":          {api.ProblemReadOnly},
 
 	"../testing/simulation/scenario_audit_outcome_test.go": {api.ProblemWeakPassword},
 }

@@ -114,6 +114,7 @@ var changes = [][3]string{
 	{"PUT", "/api/parameters/shovel/VHOST/it", `{"value":{"src-uri":"amqp:///VHOST","src-queue":"idle","dest-uri":"amqp:///VHOST","dest-queue":"it"}}`},
 	{"DELETE", "/api/shovels/vhost/VHOST/missing/restart"},
 	{"PUT", "/api/migrations/VHOST", `{"mode":"stop"}`},
+	{"PUT", "/api/migrations/VHOST/agreed", `{"parts":[{"origin":"o","entries":""}]}`},
 	{"DELETE", "/api/sessions/VHOST/gone"},
 	{"DELETE", "/api/retained-messages/VHOST?topic=missing"},
 	{"DELETE", "/api/topic-permissions/VHOST/guest"},

@@ -122,7 +122,8 @@ func (f findings) say(phrase string) bool { return strings.Contains(fmt.Sprint(f
 type report struct {
 	InTheWay   findings `json:"in_the_way"`
 	Differs    findings
-	NotCarried findings          `json:"not_carried"`
+	NotCarried findings `json:"not_carried"`
+	Caveats    findings
 	OlderRules map[string]string `json:"older_rules"`
 }
 
@@ -196,9 +197,10 @@ func tryUsages(t *testing.T, rabbit site) {
 		must(t, err)
 	}
 	harness.Eventually(t, func(context.Context) error {
-		return check(t, "check", rabbit.admin()).NotCarried.require(
+		r := check(t, "check", rabbit.admin())
+		return append(r.NotCarried, r.Caveats...).require(
 			"1 stream", "single active consumer ('single'", "named by its client ('lock'", "length limit ('plain'", "TTL ('plain'",
-			"consumer that is exclusive", "consumer with a priority", "basic.get ('single'", "several consumers ('shared'")
+			"consumer that is exclusive", "consumer with a priority", "basic.get ('single'", "durable messages ('shared'")
 	})
 }
 

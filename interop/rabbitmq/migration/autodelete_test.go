@@ -150,12 +150,10 @@ func (b brokers) autoDeleteQueueStaysForItsPublishers(t *testing.T) {
 func (b brokers) autoDeleteQueueOutlastsAKill(t *testing.T) {
 	p := b.pair(t, "auto-delete")
 	former, _ := p.subscribe(p.there)
-	_, err := b.node.Command(t.Context(), "migrate", "start", "--vhosts", p.vhost, "--from", b.rabbit.URL, "--from-admin", b.rabbit.Admin)
-	if err == nil || !strings.Contains(err.Error(), "--allow-auto-delete") {
-		t.Fatalf("the start is not refused for the auto-delete queue: %v", err)
+	if out := p.migrate("start"); !strings.Contains(out, "start the new consumers before you stop the old ones") {
+		t.Fatalf("the start does not warn of the auto-delete queue: %s", out)
 	}
 	_, in := p.subscribe(p.here)
-	p.migrate("start", "--allow-auto-delete")
 	p.awaitConsumers(2)
 	p.must(former.Close())
 	p.expectAll(in, p.publishDuring(func() { p.awaitConsumers(0) }))

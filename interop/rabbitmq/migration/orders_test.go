@@ -5,7 +5,9 @@ package migration
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"flag"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -20,7 +22,7 @@ import (
 
 var (
 	orders = flag.Int("orders", 20, "how often the applications move here and back")
-	seed   = flag.Uint64("seed", 0, "selects the orders; 0 for a random seed")
+	seed   = flag.Uint64("seed", 0, "selects the orders and the random systems; 0 for a random seed")
 )
 
 // movePause is the least time between two moves.
@@ -123,6 +125,12 @@ func (b brokers) applicationsMove(t *testing.T) {
 	p, s := b.pair(t, "shop"), &shop{}
 	c := &celery{Program: programs.Celery(t).Start(t, nil, "celery-moves")}
 	all := p.deployShop(s, c)
+	c.check()
+	for _, x := range b.check(t).NotCarried {
+		if strings.Contains(fmt.Sprint(x.Objects), "in vhost 'shop'") {
+			t.Errorf("the check names %s", x.What)
+		}
+	}
 	p.migrate("start")
 	for order := range *orders {
 		// An application's first turn moves it here, and its second one back. In every other order, all arrive first.
@@ -146,8 +154,15 @@ func (b brokers) applicationsMove(t *testing.T) {
 		}
 		p.awaitJobs(s)
 	}
-	if status := p.migrate("status"); strings.Contains(status, "Not carried") {
-		t.Error(status)
+	var rows []struct {
+		Notes, Blockers, Differences []string
+		NotCarried                   []string `json:"not_carried"`
+	}
+	p.must(json.Unmarshal([]byte(p.migrate("status", "--json")), &rows))
+	for _, line := range slices.Concat(rows[0].Notes, rows[0].Blockers, rows[0].Differences, rows[0].NotCarried) {
+		if !strings.Contains(line, "too slowly") { // that depends on the host
+			t.Error(line)
+		}
 	}
 	for _, d := range slices.Backward(all) {
 		d.moveTo("")

@@ -43,3 +43,22 @@ func (c *Cluster) StoreMigration(ctx context.Context, by, mode string, b bridge.
 	}
 	return err
 }
+
+// AgreedParameter returns the value of one of the hidden parameters with a vhost's agreed definitions, or "".
+func (c *Cluster) AgreedParameter(ctx context.Context, vhost, name string) (string, error) {
+	c = c.For(ctx)
+	stored, _ := c.parameter(vhost, bridge.ComponentAgreed, name)
+	return stored.Value, c.Err()
+}
+
+// StoreAgreed sets such a parameter.
+func (c *Cluster) StoreAgreed(ctx context.Context, vhost, name, value string) error {
+	if len(value) > parameterBytesMax {
+		return fmt.Errorf("a part of the agreed definitions has %d bytes, at most %d are allowed", len(value), parameterBytesMax)
+	}
+	cmd := &entry.VhostParameter{Vhost: vhost, Component: bridge.ComponentAgreed, Name: name, Value: value}
+	return c.For(ctx).control(ctx, vhost, cmd, func(c *Cluster) bool {
+		now, _ := c.parameter(vhost, cmd.Component, name)
+		return now.Value == value
+	})
+}

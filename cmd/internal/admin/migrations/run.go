@@ -1,6 +1,7 @@
 package migrations
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"math"
@@ -72,10 +73,15 @@ func (s *Service) runUntilSuspended(ctx context.Context, job bridge.MigrationJob
 		return err
 	}
 	defer release()
+	user, password := there.Broker.Login()
+	remote, leave := s.remotes.join(user, password, cmp.Or(x.FromAdmin, there.Broker.PlainAdminURL()))
+	defer leave()
 	return migration.New(migration.Options{
 		There: there, Here: here,
 		Mode: x.Mode, Queues: x.Queues, Prefetch: x.Prefetch,
 		ID: job.VhostID, Restored: x.Restore != restore,
+		Records: records{s.o.Cluster, job.Vhost}, Run: x.Run,
+		Review: s.review(remote, there, job.Vhost), Owner: job.User, Load: &remote.load,
 		ListRemainder: true, Report: job.Report, Logger: s.o.Logger.With("vhost", job.Vhost),
 	}).Run(ctx)
 }
@@ -109,7 +115,8 @@ func (s *Service) Suspend(ctx context.Context) {
 type queueRow struct {
 	api.QueueBasics
 	api.QueueTotals
-	Consumers int `json:"consumers"`
+	Consumers  int    `json:"consumers"`
+	ReadyBytes uint64 `json:"message_bytes_ready"`
 }
 
 // catalog returns the listings of a vhost of this cluster.
@@ -122,14 +129,14 @@ func (s *Service) catalog(vhost string) migration.Catalog {
 			refs, _, _ := c.PickQueues(api.QueuePick{Vhosts: []string{vhost}, Match: func(string) bool { return true }, Max: math.MaxInt32})
 			queues := make([]queueRow, 0, len(refs))
 			for _, q := range c.QueuesAt(refs, api.Ranges{}) {
-				queues = append(queues, queueRow{q.QueueBasics, q.QueueTotals, q.Consumers})
+				queues = append(queues, queueRow{q.QueueBasics, q.QueueTotals, q.Consumers, q.MessageBytesReady})
 			}
 			rows = queues
 		case migration.Exchanges:
 			rows = c.Exchanges(vhost)
 		case migration.Bindings:
-			rows = slices.DeleteFunc(c.Bindings(vhost), func(b api.Binding) bool { return b.Source == "" })
-		case migration.Connections:
+			rows = c.Bindings(vhost)
+		case migration.Clients:
 			rows = slices.DeleteFunc(c.Connections(ctx), func(x api.Connection) bool { return x.Vhost != vhost })
 		case migration.Parameters:
 			rows = c.Parameters(vhost)

@@ -7,11 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge/migration/agreed"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/text/namefilter"
@@ -29,8 +31,9 @@ type Options struct {
 
 // Service implements admin.Migrations.
 type Service struct {
-	o    Options
-	runs runs
+	o       Options
+	runs    runs
+	remotes remotes
 }
 
 // New returns a Service, which answers other nodes from then on.
@@ -44,7 +47,8 @@ func New(o Options) *Service {
 // definition is the stored form of a migration.
 type definition struct {
 	api.NewMigration
-	Restore string `json:"restore,omitempty"` // the result of lastRestore when an operator defined it
+	Restore string     `json:"restore,omitempty"` // the result of lastRestore when an operator defined it
+	Run     agreed.Run `json:"run,omitempty"`
 }
 
 // stored returns a vhost's migration. Its Mode is "" if there is none.
@@ -84,13 +88,11 @@ func (s *Service) SetMigration(ctx context.Context, by, vhost string, x api.NewM
 			return err
 		}
 	}
-	begins := defines || !slices.Contains(moveModes, old.Mode)
-	if begins && slices.Contains(moveModes, x.Mode) && !x.AllowAutoDelete {
-		if err := s.refuseAutoDelete(ctx, by, vhost, x); err != nil {
-			return err
-		}
+	run := old.Run
+	if !slices.Contains(moveModes, old.Mode) {
+		run = agreed.Run(rand.Uint32())
 	}
-	value, _ := json.Marshal(definition{x, restore}) // it has only plain values
+	value, _ := json.Marshal(definition{x, restore, run}) // it has only plain values
 	return s.o.Cluster.StoreMigration(ctx, by, x.Mode, bridge.Bridge{Vhost: vhost, User: owner, Value: string(value)})
 }
 
@@ -192,7 +194,7 @@ func rowOf(vhost string, x api.NewMigration, reports []api.Migration) api.Migrat
 	row.From = there.In(cmp.Or(there.Vhost(), vhost)).String()
 	row.Mode = x.Mode
 	row.Queues = append([]api.MigratingQueue{}, row.Queues...)
-	for _, lines := range []*[]string{&row.Notes, &row.Remaining, &row.Stuck} {
+	for _, lines := range row.Lists() {
 		*lines = append([]string{}, *lines...)
 	}
 	return row

@@ -22,15 +22,16 @@ type Catalog func(ctx context.Context, listing Listing) ([]byte, error)
 // Listing is the path of a listing, with VHOST in place of the vhost's name.
 type Listing string
 
-// The listings that a migration reads.
+// The listings that a migration reads. Without statistics, RabbitMQ's listing of a vhost's connections is empty, and only
+// that of all vhosts is not.
 const (
 	Queues Listing = "/api/queues/VHOST?enable_queue_totals=true&columns=name,type,state,durable,auto_delete,exclusive,arguments," +
-		"effective_policy_definition,consumers,messages,messages_ready"
-	Exchanges   Listing = "/api/exchanges/VHOST?columns=name,type,durable,auto_delete,internal,arguments,messages_delayed"
-	Bindings    Listing = "/api/bindings/VHOST"
-	Connections Listing = "/api/vhosts/VHOST/connections?columns=name,user,protocol,client_properties"
-	Parameters  Listing = "/api/parameters?columns=vhost,component,name"
-	Nodes       Listing = "/api/nodes?columns=name,running"
+		"effective_policy_definition,consumers,messages,messages_ready,message_bytes_ready"
+	Exchanges  Listing = "/api/exchanges/VHOST?columns=name,type,durable,auto_delete,internal,arguments,messages_delayed"
+	Bindings   Listing = "/api/bindings/VHOST"
+	Clients    Listing = "/api/connections?columns=name,vhost,user,protocol,client_properties"
+	Parameters Listing = "/api/parameters?columns=vhost,component,name"
+	Nodes      Listing = "/api/nodes?columns=name,running"
 )
 
 // CatalogAt returns the Catalog of a vhost at a management API.
@@ -86,7 +87,8 @@ type queue struct {
 	Policy             table `json:"effective_policy_definition"`
 	Consumers          *int  // nil if the broker has no statistics of the queue
 	Messages           int
-	Ready              int `json:"messages_ready"`
+	Ready              int  `json:"messages_ready"`
+	ReadyBytes         *int `json:"message_bytes_ready"`
 }
 
 // private reports whether the queue cannot be declared under its name at the other broker. That of an
@@ -139,7 +141,7 @@ const DelayedPrefix = "understudy.delayed."
 
 // IsScaffolding reports whether a queue or an exchange only serves a migration.
 func IsScaffolding(name string) bool {
-	return strings.HasPrefix(name, ownPrefix) || strings.HasPrefix(name, DelayedPrefix) || bridge.IsMovedExchange(name)
+	return strings.HasPrefix(name, OwnPrefix) || strings.HasPrefix(name, DelayedPrefix) || bridge.IsMovedExchange(name)
 }
 
 // isPlumbing reports whether an exchange or a queue serves a bridge or the broker's own reports. It has a
@@ -155,6 +157,11 @@ type topology struct {
 	exchanges map[string]*exchange
 	bindings  map[binding]bool
 	byQueue   map[string][]binding // as listed, without later changes
+	listed    map[binding]bool     // all bindings, also those of the default exchange
+}
+
+func newTopology() *topology {
+	return &topology{map[string]*queue{}, map[string]*exchange{}, map[binding]bool{}, map[string][]binding{}, map[binding]bool{}}
 }
 
 // topology reads the bindings first, so that it has both ends of each that still exists.
@@ -170,7 +177,7 @@ func (c Catalog) topology(ctx context.Context) (*topology, error) {
 	if err := cmp.Or(c.read(ctx, Queues, &queues), c.read(ctx, Exchanges, &exchanges)); err != nil {
 		return nil, err
 	}
-	t := &topology{map[string]*queue{}, map[string]*exchange{}, map[binding]bool{}, map[string][]binding{}}
+	t := newTopology()
 	for i := range queues {
 		t.queues[queues[i].Name] = &queues[i]
 	}
@@ -180,6 +187,7 @@ func (c Catalog) topology(ctx context.Context) (*topology, error) {
 		}
 	}
 	for _, b := range bindings {
+		t.listed[b] = true
 		if !t.hasEnds(b) {
 			continue
 		}

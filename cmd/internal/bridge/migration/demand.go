@@ -22,8 +22,9 @@ type half struct {
 // demand decides in which direction a queue's messages move, and how many at a time. It does no I/O.
 type demand struct {
 	prefetch int
-	emptied  side // the broker whose half moves even without a consumer, or neither
-	ordered  bool // the queue's messages must not be shared between consumers at both brokers
+	emptied  side   // the broker whose half moves even without a consumer, or neither
+	ordered  bool   // the queue's messages must not be shared between consumers at both brokers
+	capacity [2]int // the messages that each half can hold; 0 if it has no limit
 
 	halves  [2]half
 	towards side
@@ -141,6 +142,15 @@ func (d *demand) hasRoom(ready int) bool {
 		return ready <= d.window/2
 	}
 	return ready <= d.window
+}
+
+// fitting returns the largest window whose messages fit into a destination with so many ready ones. Beyond its length limit,
+// the destination would drop its newer messages, or refuse these until they reach their delivery limit.
+func (d *demand) fitting(to side, ready int) int {
+	if d.capacity[to] == 0 {
+		return unlimited
+	}
+	return min(d.capacity[to]-ready, max(d.capacity[to]/2, 1))
 }
 
 func (d *demand) idle(now time.Time) bool {

@@ -6,8 +6,8 @@
 //
 // Guarantees: a message leaves one half only after the other has confirmed it. Ending Run's context
 // duplicates nothing while both brokers work. A trial consumes only from its own queue, and publishes
-// nothing at RabbitMQ. The migration's own queues are bounded, and expire. It deletes and unbinds only
-// objects that it has declared.
+// nothing at RabbitMQ. The migration's own queues are bounded, and expire. It deletes only queues that
+// it or an import has declared, and declares nothing that a broker has deleted since the last agreement.
 //
 // Not guaranteed: that a message in flight arrives once if a broker fails; any order between the two
 // halves of a queue; that a subscription gets the other broker's publishes before the next survey.

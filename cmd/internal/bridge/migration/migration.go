@@ -11,12 +11,17 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge/migration/agreed"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
 	// PrefetchDefault is the limit on each queue's messages in flight, unless the operator sets another.
 	PrefetchDefault = 1000
+	// Connections is the number of a migration's connections to a vhost of RabbitMQ.
+	Connections = 5
+	// ShortTTL is the lifetime below which a message may expire before it is forwarded.
+	ShortTTL = 5 * time.Second
 	// CalmFor is how long a broker must stay empty before it can be left. It is far longer than the age of
 	// RabbitMQ's statistics.
 	CalmFor = time.Minute
@@ -59,6 +64,14 @@ type Options struct {
 	Restored bool
 	// ListRemainder adds the clients and messages of the broker that is being left to the status.
 	ListRemainder bool
+	// Records keeps the agreed definitions across restarts, and Run identifies this migration in them. Records may be nil.
+	Records RecordStore
+	Run     agreed.Run
+	// Review checks the vhost, with data that is at most ageMax old. It may be nil.
+	Review func(ctx context.Context, ageMax time.Duration) (Review, error)
+	Owner  string // the user with whose rights Here is used
+	// Load is shared by all migrations from There's broker. It may be nil.
+	Load *Load
 	// Report receives the status after each survey and each failure.
 	Report func(api.Migration)
 	Logger *slog.Logger
@@ -75,6 +88,8 @@ type Migration struct {
 // New returns a Migration, which does nothing until Run is called.
 func New(o Options) *Migration {
 	o.Prefetch = bridge.BoundPrefetch(cmp.Or(o.Prefetch, PrefetchDefault))
+	o.Load = cmp.Or(o.Load, &Load{})
+	o.Run = max(o.Run, agreed.Unwatched+1)
 	return &Migration{o: o, ends: [2]End{o.There, o.Here}}
 }
 

@@ -45,7 +45,7 @@ func ownArguments(queueType string) amqp.Table {
 		"x-max-length-bytes":        int64(ownBytesMax),
 		"x-overflow":                "drop-head",
 		"x-dead-letter-exchange":    "",
-		"x-dead-letter-routing-key": ownPrefix + "nowhere",
+		"x-dead-letter-routing-key": OwnPrefix + "nowhere",
 	}
 }
 

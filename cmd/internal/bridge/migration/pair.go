@@ -17,25 +17,27 @@ import (
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
-// ownPrefix starts the names of the queues that migrations declare for themselves.
-const ownPrefix = "understudy.migration."
+// OwnPrefix starts the names of the queues that migrations declare for themselves.
+const OwnPrefix = "understudy.migration."
 
 var errLocked = errors.New("another migration connects these two vhosts, and forwards in both directions: " +
 	"stop it, or check that the URIs name two different brokers")
 
-// connections are a pair's connections to one broker, apart from those that carry messages. A refused
-// declaration can end its connection, so each purpose has its own.
+// connections are a pair's connections to one broker. A refused declaration can end its connection, so each purpose
+// has its own.
 type connections struct {
 	lock, probe, declare *bridge.Control
 	bridge.About
-	durableOnly bool // the broker refuses transient queues that are not exclusive
+	transfers   bridge.Broker // carries the messages
+	release     func()        // closes the connections that the transfers share
+	durableOnly bool          // the broker refuses transient queues that are not exclusive
 }
 
 // pair is the state of a migration for as long as it stays connected to both brokers.
 type pair struct {
 	*Migration
 	at     [2]connections
-	prefix string // ownPrefix and the pair's id
+	prefix string // OwnPrefix and the pair's id
 
 	// linked ends when a broker is lost, or the pair is closed.
 	linked context.Context
@@ -48,6 +50,7 @@ type pair struct {
 	hurry     task.Signal // requests a survey
 	transfers atomic.Int64
 	notes     notes
+	lookouts  [2]lookout
 	standIns  sync.Map // has the routeID of each stand-in that a goroutine is working on
 
 	mu        sync.Mutex
@@ -63,12 +66,20 @@ func (m *Migration) connect(ctx context.Context) (*pair, error) {
 		routes: map[routeID]*route{}, replyTo: map[string]bool{}, requested: map[string]bool{},
 	}
 	for s, end := range m.ends {
-		p.at[s] = connections{lock: end.Broker.Control(), probe: end.Broker.Control(), declare: end.Broker.Control()}
+		p.at[s] = connections{lock: end.Broker.Control(), probe: end.Broker.Control(), declare: end.Broker.Control(), release: func() {}}
 	}
 	if err := p.lock(ctx); err != nil {
 		p.close()
 		return nil, err
 	}
+	for s, end := range m.ends {
+		p.at[s].transfers = end.Broker
+		if !p.at[s].Understudy { // an Understudy keeps a message unchanged only for a named session
+			p.at[s].transfers, p.at[s].release = end.Broker.Shared()
+		}
+	}
+	p.lookouts[there].load = m.o.Load
+	p.lookouts[here].load = &Load{}
 	linked, unlink := context.WithCancelCause(context.WithoutCancel(ctx))
 	p.linked = linked
 	go func() {
@@ -88,10 +99,10 @@ func (p *pair) awaitLoss() side {
 	}
 }
 
-// ownName returns a name that starts with ownPrefix, and depends only on the parts.
+// ownName returns a name that starts with OwnPrefix, and depends only on the parts.
 func ownName(parts ...string) string {
 	id := sha256.Sum256(fmt.Append(nil, parts))
-	return fmt.Sprintf("%s%x", ownPrefix, id[:4])
+	return fmt.Sprintf("%s%x", OwnPrefix, id[:4])
 }
 
 // lock declares an exclusive queue at each broker that allows one. Its name does not depend on which broker is which.
@@ -128,11 +139,16 @@ func (p *pair) lock(ctx context.Context) (err error) {
 
 // run forwards messages until ctx ends or a broker is lost. It returns once those in flight are settled.
 func (p *pair) run(ctx context.Context) error {
+	record, err := p.loadRecord(ctx)
+	if err != nil {
+		return err
+	}
+	defer p.o.Load.leave(p)
 	p.ctx, p.fail = context.WithCancelCause(ctx)
 	for _, at := range sides {
 		p.at[at].durableOnly = p.refusesTransient(ctx, at)
 	}
-	mirror := newMirror(p)
+	mirror := newMirror(p, record)
 	p.spawn(func() { p.keepSurveying(mirror) })
 	select {
 	case <-p.ctx.Done():
@@ -143,6 +159,7 @@ func (p *pair) run(ctx context.Context) error {
 	parting, cancel := p.parting()
 	defer cancel()
 	mirror.deleteUnusedCopies(parting)
+	p.saveRecord(parting, record)
 	return context.Cause(p.ctx)
 }
 
@@ -165,6 +182,7 @@ func (p *pair) spawn(f func()) {
 
 func (p *pair) close() {
 	for _, c := range p.at {
+		c.release()
 		c.probe.Close()
 		c.declare.Close()
 		c.lock.Close()

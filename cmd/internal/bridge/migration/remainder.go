@@ -16,32 +16,43 @@ type Remainder struct {
 	Stuck   []string // messages that waiting will not move, each with its remedy
 }
 
-type connection struct {
-	Name, User, Protocol string
-	Properties           any `json:"client_properties"`
-}
-
 // Remainder lists the vhost's clients and messages. obstacle returns the reason why a queue is not
 // forwarded, or "". With exact, a vhost that the statistics show as empty has its queues counted too.
-func (e End) Remainder(ctx context.Context, exact bool, obstacle func(queue string) string) (r Remainder) {
+func (e End) Remainder(ctx context.Context, exact bool, obstacle func(queue string) string) Remainder {
+	control := e.Broker.Control()
+	defer control.Close()
+	return e.remainder(ctx, control, exact, obstacle)
+}
+
+func (e End) remainder(ctx context.Context, control *bridge.Control, exact bool, obstacle func(queue string) string) (r Remainder) {
+	// List the clients before the queues. If a client publishes and disconnects between the two
+	// requests, its messages are then still counted.
+	clients, err := e.clients(ctx, control)
+	for _, client := range clients {
+		r.Pending = append(r.Pending, client.String()+" is connected")
+	}
+	if err == nil {
+		err = r.addHoldings(ctx, e, control, exact, obstacle)
+	}
+	if err != nil {
+		return Remainder{Pending: []string{fmt.Sprintf("its state is unknown (--from-admin, with an administrator in --from): %v", err)}}
+	}
+	return r
+}
+
+// addHoldings lists the nodes, exchanges and queues that have messages, or may have some.
+func (r *Remainder) addHoldings(ctx context.Context, e End, control *bridge.Control, exact bool, obstacle func(queue string) string) error {
 	var (
-		connections []connection
-		exchanges   []exchange
-		queues      []queue
-		nodes       []struct {
+		exchanges []exchange
+		queues    []queue
+		nodes     []struct {
 			Name    string
 			Running bool
 		}
 	)
-	// List the clients before the queues. If a client publishes and disconnects between the two
-	// requests, its messages are then still counted.
 	c := e.Catalog
-	if err := cmp.Or(c.read(ctx, Connections, &connections), c.read(ctx, Nodes, &nodes),
-		c.read(ctx, Exchanges, &exchanges), c.read(ctx, Queues, &queues)); err != nil {
-		return Remainder{Pending: []string{fmt.Sprintf("its state is unknown (--from-admin, with an administrator in --from): %v", err)}}
-	}
-	for _, c := range connections {
-		r.addClient(c)
+	if err := cmp.Or(c.read(ctx, Nodes, &nodes), c.read(ctx, Exchanges, &exchanges), c.read(ctx, Queues, &queues)); err != nil {
+		return err
 	}
 	for _, n := range nodes {
 		if !n.Running {
@@ -54,11 +65,9 @@ func (e End) Remainder(ctx context.Context, exact bool, obstacle func(queue stri
 				e.called(x.Name), messages(x.Delayed)))
 		}
 	}
-	control := e.Broker.Control()
-	defer control.Close()
 	for _, q := range queues {
 		switch name := "queue " + e.called(q.Name); {
-		case strings.HasPrefix(q.Name, ownPrefix):
+		case strings.HasPrefix(q.Name, OwnPrefix):
 			if q.Messages > 0 {
 				r.Pending = append(r.Pending, name+" has "+messages(q.Messages)+" for a client of the other broker")
 			}
@@ -68,7 +77,7 @@ func (e End) Remainder(ctx context.Context, exact bool, obstacle func(queue stri
 			r.addMessages(name, &q, obstacle(q.Name))
 		}
 	}
-	return r
+	return nil
 }
 
 // unavailable reports whether the queue's length is unknown. RabbitMQ 3 lists a quorum queue that has had no
@@ -92,22 +101,6 @@ func (r *Remainder) addBridges(ctx context.Context, e End) {
 
 func (e End) called(name string) string {
 	return fmt.Sprintf("'%s' in vhost '%s'", name, e.Broker.Vhost())
-}
-
-func (r *Remainder) addClient(c connection) {
-	properties, _ := c.Properties.(map[string]any)
-	title, _ := properties["connection_name"].(string)
-	if title == bridge.MigrationTitle || title == bridge.FollowTitle {
-		return
-	}
-	text := fmt.Sprintf("%s of user '%s'", c.Name, c.User)
-	if title != "" {
-		text += " (" + title + ")"
-	}
-	if strings.HasPrefix(c.Protocol, "Direct ") {
-		text += ", a shovel or federation link that must be deleted there,"
-	}
-	r.Pending = append(r.Pending, text+" is connected")
 }
 
 // count corrects the length of a queue, and reports whether it could.

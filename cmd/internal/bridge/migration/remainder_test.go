@@ -18,7 +18,8 @@ func TestAnUnavailableQueueDoesNotCountAsEmpty(t *testing.T) {
 			}
 			return []byte("[]"), nil
 		}}
-		if r := end.Remainder(t.Context(), false, func(string) string { return "" }); len(r.Pending) != pending {
+		var r Remainder
+		if err := r.addHoldings(t.Context(), end, nil, false, func(string) string { return "" }); err != nil || len(r.Pending) != pending {
 			t.Errorf("%s: the reasons to wait are %q", row, r.Pending)
 		}
 	}

@@ -25,8 +25,14 @@ type route struct {
 	// autoDelete is set for a half that the end of its last consumer deletes.
 	autoDelete [2]bool
 	durable    [2]bool
+	temporary  bool
 	// namedAt is the arrival of the last message from the default exchange, in Unix nanoseconds.
 	namedAt atomic.Int64
+	largest atomic.Int64 // the size of the largest message
+	// hurried is set for a queue whose messages must not wait for a look.
+	hurried    atomic.Bool
+	ages       ages
+	farCounted time.Time // when the half at RabbitMQ was last counted
 
 	// pair.mu guards these fields.
 	wanted   bool
@@ -93,6 +99,9 @@ func (r *route) describe(err error) routeStatus {
 	} else if r.flow != nil && r.flow.Obstacle() != "" {
 		status.obstacle = r.flow.Obstacle()
 		status.halves[r.flow.to.other()].ready += r.flow.Waiting()
+	} else if to := d.towards; to != neither && d.halves[to.other()].ready > 0 && d.fitting(to, d.halves[to].ready) <= 0 {
+		status.obstacle = "the queue is full at " + r.p.ends[to].Name + ": consume or purge messages at either broker"
+		status.full = true
 	}
 	return status
 }
@@ -104,10 +113,12 @@ func (r *route) count(ctx context.Context) (err error) {
 		r.close()
 		return f.Err()
 	}
-	forwarded := r.forwarded()
+	forwarded, mark := r.forwarded(), r.ages.mark()
 	var halves [2]half
-	for _, at := range sides {
-		if halves[at], err = r.countHalf(ctx, at); err != nil {
+	for _, at := range []side{here, there} {
+		if at == there && r.rests(halves[here], forwarded) {
+			halves[at] = r.demand.halves[at]
+		} else if halves[at], err = r.countHalf(ctx, at); err != nil {
 			return fmt.Errorf("it cannot be counted at %s: %w", r.p.ends[at].Name, err)
 		}
 	}
@@ -116,12 +127,49 @@ func (r *route) count(ctx context.Context) (err error) {
 		moved = forwarded - f.reported
 		f.reported = forwarded
 		f.offset = halves[f.to].ready - forwarded
+		r.noteAges(f.to.other(), halves[f.to.other()], mark)
 	}
 	if r.demand.counted.IsZero() {
 		r.demand.turned = time.Now()
 	}
 	r.demand.update(time.Now(), halves, moved)
 	return nil
+}
+
+// rests reports whether the last count at RabbitMQ is still good enough, given the present one in this cluster.
+func (r *route) rests(near half, forwarded int) bool {
+	d := &r.demand
+	quiet := d.idle(time.Now()) && near == d.halves[here] && near.ready+d.halves[there].ready == 0
+	quiet = quiet && (r.flow == nil || forwarded == r.flow.reported) && (r.flow != nil || near.consumers == 0)
+	if quiet && r.home == neither && !r.temporary && d.emptied == neither && time.Since(r.farCounted) < idleProbeInterval {
+		return true
+	}
+	r.farCounted = time.Now()
+	return false
+}
+
+// noteAges takes a count of the source. It tells the messages' ages only if they all leave through the flow, in their order.
+func (r *route) noteAges(from side, source half, mark int) {
+	q := r.p.last.Load().at[from].half(r.name)
+	if q == nil || source.consumers > 0 || source.ready == 0 || q.Arguments.has("x-max-priority") {
+		r.ages.forget()
+		return
+	}
+	r.ages.note(source.ready, mark, time.Now())
+}
+
+// noteLimits takes the limits of a half.
+func (r *route) noteLimits(at side, q *queue) {
+	other := r.p.last.Load().at[at.other()].half(r.name)
+	size := max(int(r.largest.Load()), q.averageBytes(), other.averageBytes())
+	if q.Consumers == nil && other != nil { // without statistics, RabbitMQ does not show a queue's policy
+		with := *q
+		with.Policy = other.Policy
+		q = &with
+	}
+	r.demand.capacity[at] = q.capacity(size)
+	r.hurried.Store(q.hurried())
+	r.temporary = q.temporary()
 }
 
 func (r *route) countHalf(ctx context.Context, at side) (half, error) {
@@ -133,6 +181,7 @@ func (r *route) countHalf(ctx context.Context, at side) (half, error) {
 	case r.home == neither:
 		r.autoDelete[at] = q.AutoDelete
 		r.durable[at] = q.Durable
+		r.noteLimits(at, q)
 		r.demand.ordered = q.ordered() || (at == here && r.demand.ordered)
 	}
 	ready, consumers, err := r.p.at[at].probe.Count(ctx, r.names[at])
@@ -177,7 +226,7 @@ func (r *route) steer(ctx context.Context) error {
 	awaited := d.halves[d.towards].consumers > 0
 	open := r.p.transfers.Load()
 	switch {
-	case r.flow == nil && empty && (!awaited || open >= standingTransfers):
+	case r.flow == nil && empty && (!awaited || open >= r.p.standingMax()):
 		return nil
 	case r.flow == nil:
 		if err := r.open(ctx); err != nil {
@@ -186,7 +235,7 @@ func (r *route) steer(ctx context.Context) error {
 	case r.mustSpare() && !r.flow.Sparing() && empty && r.mayEndSource(ctx):
 		r.renewSource(ctx, r.mayEndSource)
 		return nil
-	case d.idle(time.Now()) && empty && !r.flow.InFlight() && !r.keepsAlive() && (!awaited || open > standingTransfers):
+	case d.idle(time.Now()) && empty && !r.flow.InFlight() && !r.keepsAlive() && (!awaited || open > r.p.standingMax()):
 		r.close()
 		return nil
 	}
@@ -204,14 +253,18 @@ func (r *route) pace(ctx context.Context) error {
 	if r.unpaced() {
 		window = d.prefetch
 	}
+	fitting := d.fitting(f.to, d.halves[f.to].ready)
+	limited := fitting < window
+	window = min(window, fitting)
 	switch {
 	case f.Obstacle() != "" && f.InFlight():
+	case limited && f.InFlight(): // a new consumer's window would come on top of these messages
 	case f.Consuming() && r.keepsAlive():
-		if window != f.window {
+		if window = max(window, 1); window != f.window {
 			f.window = window
 			return f.Resize(ctx, window)
 		}
-	case r.unpaced() || d.hasRoom(d.halves[f.to].ready):
+	case window > 0 && (r.unpaced() || d.hasRoom(d.halves[f.to].ready)):
 		if !f.Consuming() || window != f.window {
 			f.window = window
 			f.fullSince = time.Time{}
@@ -231,7 +284,7 @@ func (r *route) pace(ctx context.Context) error {
 func (r *route) acknowledgeFor(ctx context.Context, period time.Duration) {
 	f := r.flow
 	for end := time.Now().Add(period); time.Now().Before(end) && ctx.Err() == nil && f.Err() == nil; {
-		if !f.Consuming() || r.unpaced() || r.hasRoom(ctx) {
+		if !f.Consuming() || r.hasRoom(ctx) {
 			f.fullSince = time.Time{}
 			f.Acknowledge()
 			f.Progress().Sleep(ctx, time.Until(end))
@@ -248,7 +301,10 @@ func (r *route) acknowledgeFor(ctx context.Context, period time.Duration) {
 func (r *route) hasRoom(ctx context.Context) bool {
 	f := r.flow
 	forwarded := f.Forwarded()
-	if r.demand.hasRoom(forwarded + f.offset) {
+	admits := func(ready int) bool {
+		return f.window <= r.demand.fitting(f.to, ready) && (r.unpaced() || r.demand.hasRoom(ready))
+	}
+	if admits(forwarded + f.offset) {
 		return true
 	}
 	ready, _, err := r.p.at[f.to].probe.Count(ctx, r.names[f.to])
@@ -256,7 +312,7 @@ func (r *route) hasRoom(ctx context.Context) bool {
 		return false
 	}
 	f.offset = ready - forwarded
-	return r.demand.hasRoom(ready)
+	return admits(ready)
 }
 
 func (r *route) open(ctx context.Context) error {
@@ -271,17 +327,23 @@ func (r *route) open(ctx context.Context) error {
 		return err
 	}
 	r.flow = &flow{Transfer: t, to: to, offset: r.demand.halves[to].ready}
+	r.ages.forget()
 	return nil
 }
 
 func (r *route) transferTo(to side) bridge.TransferOptions {
 	p, from := r.p, to.other()
 	o := bridge.TransferOptions{
-		From: p.ends[from].Broker, Source: r.names[from],
-		To: p.ends[to].Broker, Destination: r.names[to],
+		From: p.at[from].transfers, Source: r.names[from],
+		To: p.at[to].transfers, Destination: r.names[to],
 		Private: r.home != neither, Prefetch: p.o.Prefetch,
-		Moved: func() { p.moved[to].Add(1) },
+		Moved:  func() { p.moved[to].Add(1) },
+		Listed: func(name string) bridge.Listed { return p.last.Load().lookUp(to, name) },
 		Inspect: func(ctx context.Context, e *bridge.Envelope) bool {
+			r.largest.Store(max(r.largest.Load(), int64(e.Bytes), 1))
+			if published := r.ages.next(e.Received); r.home == neither && e.ReplyTo == "" && !r.hurried.Load() {
+				p.awaitBindings(ctx, from, published)
+			}
 			if e.Exchange == "" {
 				r.namedAt.Store(e.Received.UnixNano())
 			}

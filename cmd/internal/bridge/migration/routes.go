@@ -7,13 +7,15 @@ import (
 
 const (
 	// routesMax bounds the queues that a migration watches, and transfersMax those that it forwards at once.
-	// A transfer has a connection to each broker. Up to standingTransfers of them stay open without messages.
+	// If each transfer needs a connection over the network, only up to standingTransfers stay open without messages.
 	routesMax         = 10_000
 	transfersMax      = 1000
 	standingTransfers = 100
 	// A route counts its queue every probeInterval, or less often, so that a pair's counts are probeGap apart.
 	probeInterval = 250 * time.Millisecond
 	probeGap      = 2 * time.Millisecond
+	// idleProbeInterval is the time between the counts at RabbitMQ, while nothing happens to a queue.
+	idleProbeInterval = 5 * time.Second
 )
 
 // routeID names a queue. home is the broker of a private queue, and neither for a queue with two halves.
@@ -29,10 +31,10 @@ type routeStatus struct {
 	towards  side
 	received [2]bool // the half has not been empty since messages were forwarded to it
 	obstacle string
+	full     bool // the obstacle is the destination's length limit
 }
 
-// needsRoute reports whether a queue with two halves may have messages to forward. It relies on this
-// cluster's counts, which are current.
+// needsRoute reports whether a queue with two halves may have messages to forward.
 func (p *pair) needsRoute(s *survey, name string) bool {
 	far, near := s.at[there].half(name), s.at[here].half(name)
 	for at, q := range [2]*queue{far, near} {
@@ -40,12 +42,22 @@ func (p *pair) needsRoute(s *survey, name string) bool {
 		case q == nil:
 		case p.emptied() == side(at) && (q.Messages > 0 || q.Consumers == nil), q.temporary() && q.mayHaveConsumers():
 			return true
-		case q.AutoDelete && !q.expires():
+		case !q.expires() && (q.AutoDelete || q.mayHaveConsumers()): // a short queue would overflow before the next survey
 			return true
 		}
 	}
 	// Counting an unused queue would keep it from expiring.
-	return far != nil && near != nil && (near.mayHaveConsumers() || (near.Ready > 0 && !near.expires() && !far.expires()))
+	return far != nil && near != nil && near.Ready > 0 && !near.expires() && !far.expires()
+}
+
+// standingMax returns the number of transfers that may stay open without messages.
+func (p *pair) standingMax() int64 {
+	for at, end := range p.ends {
+		if p.at[at].Understudy && end.Broker.Remote() {
+			return standingTransfers
+		}
+	}
+	return transfersMax - standingTransfers
 }
 
 // setRoutes starts the wanted routes, and lets the others end.
@@ -132,6 +144,22 @@ func (p *pair) obstacle(name string) string {
 			return "the queue of that name at " + p.ends[at.other()].Name + " is exclusive or a stream"
 		}
 	}
-	refusal, _ := p.notes.about(queueName(name))
-	return refusal
+	if refusal, _ := p.notes.about(queueName(name)); refusal != "" {
+		return refusal
+	}
+	if status := p.routeStatus(routeID{name, neither}); status.full {
+		return status.obstacle
+	}
+	for _, at := range sides {
+		if s.deletedAt(at, name) {
+			return "the queue was deleted at " + p.ends[at].Name + ": delete it at both brokers, or declare it there again"
+		}
+	}
+	return ""
+}
+
+// deletedAt reports whether only the other broker has a lasting queue, which the mirror would otherwise copy.
+func (s *survey) deletedAt(at side, name string) bool {
+	q := s.at[at.other()].half(name)
+	return s.err == nil && q != nil && !q.temporary() && s.at[at].queues[name] == nil
 }

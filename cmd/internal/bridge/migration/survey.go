@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/text/namefilter"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
-	// Surveys are surveyInterval apart, or surveyRest times as long as the listings took.
+	// Surveys are surveyInterval apart, or surveyRest times as long as the listings of all vhosts took.
 	surveyInterval = time.Second
 	surveyRest     = 4
 	// surveyWait is how long a request waits for a survey that may find its reply queue.
@@ -44,11 +45,13 @@ func (p *pair) keepSurveying(mirror *mirror) {
 		if old != nil {
 			close(old.replaced)
 		}
-		if status := view.update(s); p.ctx.Err() == nil {
+		if status := view.update(s, mirror); p.ctx.Err() == nil {
 			p.o.Report(status)
 		}
+		p.saveRecord(p.ctx, mirror.record)
 		task.Sleep(p.ctx, min(max(took, probeGap), surveyInterval))
-		p.hurry.Sleep(p.ctx, max(surveyInterval, min(surveyRest*took, listingTimeout))-took)
+		p.o.Load.surveyed(p, took)
+		p.hurry.Sleep(p.ctx, p.o.Load.surveyPeriod()-took)
 	}
 }
 
@@ -126,7 +129,7 @@ func (p *pair) surveyedAfter(ctx context.Context, after time.Time) *survey {
 	defer cancel()
 	for {
 		s := p.last.Load()
-		if s.begun.After(after) || s.err != nil {
+		if s.covers(after) {
 			return s
 		}
 		p.hurry.Wake()
@@ -138,4 +141,18 @@ func (p *pair) surveyedAfter(ctx context.Context, after time.Time) *survey {
 			return s
 		}
 	}
+}
+
+// lookUp implements bridge.TransferOptions.Listed. s may be nil.
+func (s *survey) lookUp(at side, name string) bridge.Listed {
+	if s == nil || s.err != nil {
+		return bridge.Unlisted
+	}
+	switch q := s.at[at].queues[name]; {
+	case q == nil:
+		return bridge.Absent
+	case q.Exclusive:
+		return bridge.Exclusive
+	}
+	return bridge.Present
 }

@@ -24,6 +24,7 @@ const (
 // view builds a pair's status.
 type view struct {
 	*pair
+	reviewer      *reviewer
 	strandedSince map[string]time.Time // by queue
 	progress      atomic.Pointer[progress]
 }
@@ -34,7 +35,7 @@ type progress struct {
 }
 
 func newView(p *pair) *view {
-	v := &view{pair: p}
+	v := &view{pair: p, reviewer: newReviewer(p)}
 	v.progress.Store(&progress{})
 	if p.o.Mode != api.MigrationTry && p.o.ListRemainder {
 		v.progress.Store(&progress{Remainder: Remainder{Pending: []string{"its state is not known yet"}}})
@@ -44,24 +45,24 @@ func newView(p *pair) *view {
 }
 
 func (v *view) watchRemainder() {
-	left := v.ends[there]
+	at := there
 	if v.emptied() == here {
-		left = v.ends[here]
+		at = here
 	}
-	finishing := v.emptied() != neither
-	for calmSince := time.Now(); v.ctx.Err() == nil; {
+	left, forwarded, finishing := v.ends[at], &v.moved[at.other()], v.emptied() != neither
+	for calmSince, before := time.Now(), forwarded.Load(); v.ctx.Err() == nil; {
 		begun := time.Now()
-		r := left.Remainder(v.ctx, finishing, v.obstacle)
+		r := left.remainder(v.ctx, v.at[at].probe, finishing, v.obstacle)
 		r.addBridges(v.ctx, left)
-		if len(r.Pending) > 0 {
-			calmSince = time.Now()
+		if now := forwarded.Load(); len(r.Pending) > 0 || now != before { // a publisher may connect only between two listings
+			calmSince, before = time.Now(), now
 		}
 		v.progress.Store(&progress{r, finishing && begun.Sub(calmSince) >= CalmFor})
 		task.Sleep(v.ctx, max(remainderInterval, surveyRest*time.Since(begun)))
 	}
 }
 
-func (v *view) update(s *survey) api.Migration {
+func (v *view) update(s *survey, m *mirror) api.Migration {
 	status := v.status(bridge.Running, "")
 	if s.err != nil {
 		status = v.status(bridge.Retrying, s.err.Error())
@@ -76,11 +77,16 @@ func (v *view) update(s *survey) api.Migration {
 	if v.o.Mode != api.MigrationTry {
 		status.Notes = v.overlapWarnings(s)
 	}
-	status.Notes = shortened(append(status.Notes, v.notes.list(s.begun)...))
+	status.Notes = append(status.Notes, v.notes.list(s.begun)...)
 	progress := v.progress.Load()
-	status.Remaining = shortened(progress.Pending)
-	status.Stuck = shortened(progress.Stuck)
+	status.Remaining = slices.Clone(progress.Pending)
+	status.Stuck = slices.Clone(progress.Stuck)
 	status.Settled = progress.settled
+	v.reviewer.addTo(&status, s, m)
+	status.Settled = status.Settled && !status.Checking && len(status.Remaining) == 0
+	for _, lines := range status.Lists() {
+		*lines = shortened(*lines)
+	}
 	return status
 }
 
@@ -133,8 +139,7 @@ func (v *view) row(s *survey, name string) api.MigratingQueue {
 			row.Stranded += h.ready
 		case awaited && row.Obstacle != "":
 			row.Stranded += h.ready
-		case row.Obstacle == "" && s.err == nil && s.deletedAt(at.other(), name):
-			row.Obstacle = "the queue was deleted at " + v.ends[at.other()].Name + ": delete it at both brokers"
+		case s.deletedAt(at.other(), name):
 			row.Stranded += h.ready
 		case !awaited && r.received[at] && v.emptied() == neither:
 			row.Obstacle = "they were forwarded to " + v.ends[at].Name + " for a consumer that has left"
@@ -163,10 +168,4 @@ func (v *view) queueStatus(s *survey, name string) routeStatus {
 		}
 	}
 	return r
-}
-
-// deletedAt reports whether only the other broker has a lasting queue, which the mirror would otherwise copy.
-func (s *survey) deletedAt(at side, name string) bool {
-	q := s.at[at.other()].half(name)
-	return q != nil && !q.temporary() && s.at[at].queues[name] == nil
 }

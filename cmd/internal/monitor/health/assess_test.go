@@ -296,6 +296,9 @@ var states = append(placementStates, []state{
 	{"migration-stranded", "(7)", changes{func(f *Facts) {
 		f.Bridges = []bridge.Status{{Migration: &api.Migration{Queues: []api.MigratingQueue{{Name: "jobs", Stranded: 7}}}}}
 	}}},
+	{"migration-blocker", "may not write", changes{func(f *Facts) {
+		f.Bridges = []bridge.Status{{Migration: &api.Migration{Blockers: []string{"a user may not write"}}}}
+	}}},
 	{"bridge-set-aside", "(2)", changes{func(f *Facts) {
 		f.Bridges = make([]bridge.Status, 1)
 		f.Bridges[0].Aside.Messages = 2

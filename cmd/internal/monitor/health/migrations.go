@@ -29,3 +29,19 @@ func strandedMessages(f *Facts) (found []api.Problem) {
 	}
 	return found
 }
+
+// migrationBlockers reports each migration that can make an application lose messages.
+func migrationBlockers(f *Facts) (found []api.Problem) {
+	for _, s := range f.Bridges {
+		if s.Migration == nil || s.Migration.IsTrial() || len(s.Migration.Blockers) == 0 {
+			continue
+		}
+		found = append(found, api.Problem{
+			ID: api.ProblemMigrationHarms, Severity: api.Warning, Node: f.name(), About: "migration " + s.Vhost,
+			What:   fmt.Sprintf("The migration of vhost '%s' has blockers (%d)", s.Vhost, len(s.Migration.Blockers)),
+			Why:    "The first is: " + s.Migration.Blockers[0],
+			Remedy: "Apply the remedies before you move an application. See all with: understudy migrate status",
+		})
+	}
+	return found
+}

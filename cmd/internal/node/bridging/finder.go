@@ -63,7 +63,7 @@ func (f *Finder) Known() map[bridge.Bridge]bool {
 		for _, b := range list {
 			home, ok := f.o.VhostHome(b.Vhost)
 			switch b.VhostID = home.ID; {
-			case !ok:
+			case !ok, b.Component == bridge.ComponentAgreed:
 			case b.Component == bridge.ComponentShovel, b.Component == bridge.ComponentMigration:
 				known[b] = leads
 			default:

@@ -15,7 +15,7 @@ import (
 // jsonPackages declare the JSON that other programs read: the HTTP API, the audit log, the output
 // of --json and the files of a backup. Golden files pin the JSON that only nodes read.
 var jsonPackages = []string{
-	"./cmd/internal/api", "./cmd/internal/access/audit", "./cmd/internal/site/backup", "./cmd/internal/tools/migrate", "./cmd/understudy",
+	"./cmd/internal/api", "./cmd/internal/access/audit", "./cmd/internal/site/backup", "./cmd/internal/admin/migrate", "./cmd/understudy",
 	"./cmd/internal/tools/bench", "./cmd/internal/tools/losttail", "./cmd/internal/tools/offline", "./cmd/internal/bridge/migration",
 }
 

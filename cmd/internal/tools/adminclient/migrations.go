@@ -61,6 +61,8 @@ func (c *Client) StartMigrations(vhosts []string, x api.NewMigration) ([]api.Mig
 	begun := time.Now()
 	return c.awaitMigrations(vhosts, func(m api.Migration) (string, error) {
 		switch {
+		case m.State == bridge.Running && m.Checking:
+			return "checking " + m.From, nil
 		case m.State == bridge.Running:
 			return "", nil
 		case m.State == bridge.Starting || time.Since(begun) < staleFor:

@@ -52,7 +52,9 @@ export function Migration() {
       </p>
       <${Table} caption=${`Queues of ${m.vhost}`} rows=${m.queues} id=${["name"]} columns=${columns} empty="No queue has messages or consumers." />
       ${m.queues_unlisted > 0 && html`<p>${count(m.queues_unlisted)} more queues are not listed.</p>`}
-      <${Lines} title="Not carried" lines=${m.notes} />
+      <${Lines} title="Blockers" lines=${m.blockers} />
+      <${Lines} title="Not carried" lines=${[...m.not_carried, ...m.notes]} />
+      <${Lines} title="Different definitions" lines=${m.differences.filter((line) => !m.stuck.includes(line))} />
       <${Lines} title=${["return", "tried"].includes(m.mode) ? "Remaining here" : "Remaining at RabbitMQ"} lines=${[...m.stuck, ...m.remaining]} />
     </${Section}>`);
 }

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/admin/migrate"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
-	"github.com/understudy-mq/understudy/cmd/internal/tools/migrate"
 )
 
 func (b *broker) request(method, path, body string) ([]byte, error) {

@@ -9,44 +9,36 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
-// This file tests the rule that a durable auto-delete queue has its consumers at one broker at a time.
+// This file tests the warnings about durable auto-delete queues, and the moves of their consumers.
 
-func TestADurableAutoDeleteQueueAtEitherBrokerRefusesTheStart(t *testing.T) {
+func TestADurableAutoDeleteQueueAtEitherBrokerGetsAWarning(t *testing.T) {
 	simulate(t, func(t *testing.T, s *scene) {
-		s.bothWays(func(home, _ *broker) {
+		const warning = "keeps durable messages ('news'"
+		s.bothWays(func(home, away *broker) {
 			c := home.client()
-			c.lasting("news", true)
-			for _, mode := range []string{api.MigrationMove, api.MigrationFinish, api.MigrationReturn} {
-				body := s.definition(api.NewMigration{Mode: mode})
-				nodetest.Talk(t, s.here, []nodetest.Exchange{{"PUT", route, body, 400, "--allow-auto-delete"}})
+			c.consume(c.lasting("news", true), 0)
+			s.move()
+			s.here.await("/api/migrations", warning, true)
+			s.stop()
+			for _, b := range []*broker{home, away} {
+				_, err := b.client().QueueDelete("news", false, false, false)
+				must(t, err)
 			}
-			if s.here.shows("/api/migrations", "vhost") {
-				t.Fatal("a refused migration is stored")
-			}
-			for _, x := range []api.NewMigration{{Mode: api.MigrationTry}, {Mode: api.MigrationMove, Queues: "^jobs$"}} {
-				s.begin(x)
-				if s.here.shows("/api/migrations", "durable auto-delete") {
-					t.Errorf("%+v warns of a queue that it does not forward", x)
-				}
-				s.stop()
-			}
-			_, err := c.QueueDelete("news", false, false, false)
-			must(t, err)
 		})
 	})
 }
 
-func TestCelerysResultQueueNeedsNoFlagUnlessItIsShared(t *testing.T) {
+func TestCelerysResultQueueGetsNoWarningUnlessItIsShared(t *testing.T) {
 	simulate(t, func(t *testing.T, s *scene) {
 		c := s.there.client()
 		queue := c.lasting("04170ba6-f587-352c-8d2f-b0d33ef08143", true)
 		c.consume(queue, 0)
 		s.move()
-		if notes := s.status().Notes; len(notes) > 0 {
+		if notes := append(s.status().Notes, s.status().NotCarried...); len(notes) > 0 {
 			t.Errorf("the status has the notes %q", notes)
 		}
 		c.consume(queue, 0)
-		nodetest.Call(t, s.here, "PUT", route, s.definition(api.NewMigration{Mode: api.MigrationMove}), 400)
+		s.here.await("/api/migrations", "keeps durable messages", true)
 	})
 }
 
@@ -55,7 +47,7 @@ func TestALaterAutoDeleteQueueGetsWarningsAndStopsNothing(t *testing.T) {
 		s.move()
 		far, near := s.there.client(), s.here.client()
 		far.consume(far.lasting("news", true), 0)
-		s.here.await("/api/migrations", "durable auto-delete queues, such as 'news'", true)
+		s.here.await("/api/migrations", "keeps durable messages ('news'", true)
 		near.consume(near.lasting("news", true), 0)
 		s.here.await("/api/migrations", "'news' has consumers at both brokers", true)
 		far.leave()
@@ -64,7 +56,7 @@ func TestALaterAutoDeleteQueueGetsWarningsAndStopsNothing(t *testing.T) {
 	})
 }
 
-// The subscriber moves as the manual says. An interruption then meets messages that wait at its former broker.
+// The subscriber stops before it starts at the other broker. An interruption then meets messages that wait at its former broker.
 func TestASubscriberThatMovesWithoutAnOverlapLosesNothing(t *testing.T) {
 	interruptions := map[string]func(s *scene, former *broker){
 		"none": func(*scene, *broker) {},

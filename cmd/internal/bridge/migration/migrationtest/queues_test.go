@@ -179,7 +179,6 @@ func TestWorkQueuesAreForwardedWithoutTheManagementAPI(t *testing.T) {
 	simulate(t, func(t *testing.T, s *scene) {
 		s.there.client().durable("jobs", nil).fill("", "jobs", 30)
 		fields := `"mode":"move","from":"` + s.there.uri() + `","from_admin":"http://` + nodetest.Addresses(t, 1)[0] + `"`
-		nodetest.Talk(t, s.here, []nodetest.Exchange{{"PUT", route, `{` + fields + `}`, 400, "cannot check RabbitMQ"}})
 		nodetest.Call(t, s.here, "PUT", route, `{"allow_auto_delete":true,`+fields+`}`, 204)
 		expect(t, s.here.client().durable("jobs", nil).consume("jobs", 0), "", "jobs", 30)
 		s.here.await("/api/problems", "the management API of RabbitMQ cannot be read", true)

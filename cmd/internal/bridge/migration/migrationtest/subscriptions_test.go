@@ -112,7 +112,7 @@ func TestARequestThatReturnsHasItsOwnReplyAddressAgain(t *testing.T) {
 	})
 }
 
-func TestAnUnbindRemovesOnlyTheMigrationsOwnCopy(t *testing.T) {
+func TestAnUnbindReachesTheOtherBrokerAndAQueuesDeletionDoesNot(t *testing.T) {
 	simulate(t, func(t *testing.T, s *scene) {
 		s.bothWays(func(b, _ *broker) {
 			b.client().durable("q", nil).durable("kept", nil).bind("q", "amq.direct", "imported")
@@ -124,11 +124,8 @@ func TestAnUnbindRemovesOnlyTheMigrationsOwnCopy(t *testing.T) {
 		must(t, app.QueueUnbind("q", "added", "amq.direct", nil))
 		nodetest.Call(t, s.here, "DELETE", "/api/queues/%2F/kept", "", 204)
 		s.there.await("/api/bindings", "added", false)
-		time.Sleep(delay)
-		for _, name := range []string{"imported", "kept"} {
-			if !s.there.shows("/api/bindings", name) || s.here.shows("/api/bindings", name) {
-				t.Errorf("the removal of %s was copied or undone", name)
-			}
-		}
+		s.there.await("/api/bindings", "imported", false)
+		s.there.want("/api/queues", "kept", true)
+		s.here.want("/api/queues", "kept", false)
 	})
 }

@@ -49,6 +49,6 @@ func shardedExchanges(b *broker) []Finding {
 	if objects == "" {
 		return nil
 	}
-	return []Finding{{objects, "there is no sharding plugin, so a consumer that names the exchange gets 404: " +
-		"bind queues of your own to the exchange, let the consumers name them, and delete the policy and the plugin's queues"}}
+	return []Finding{finding(objects, "there is no sharding plugin, so a consumer that names the exchange gets 404: "+
+		"bind queues of your own to the exchange, let the consumers name them, and delete the policy and the plugin's queues")}
 }

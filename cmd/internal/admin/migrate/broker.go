@@ -4,9 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge/migration"
 )
 
 // broker is the state of a running broker of either kind, as its management API shows it.
@@ -41,8 +43,8 @@ type consumer struct {
 }
 
 func readBroker(get Get) (*broker, error) {
-	const columns = "name,vhost,type,exclusive,auto_delete,arguments,effective_policy_definition," +
-		"consumers,messages,message_bytes,message_stats.get,message_stats.get_no_ack"
+	const columns = "name,vhost,type,durable,exclusive,auto_delete,arguments,effective_policy_definition," +
+		"consumers,messages,message_bytes,message_stats.get,message_stats.get_no_ack,message_stats.get_empty"
 	var nodes []struct {
 		Plugins []string `json:"enabled_plugins"`
 	}
@@ -62,6 +64,7 @@ func readBroker(get Get) (*broker, error) {
 	if b.file, err = definitions.Read("", definitions.Source{Text: text}); err != nil {
 		return nil, fmt.Errorf("its definitions cannot be read: %w", err)
 	}
+	b.queues = slices.DeleteFunc(b.queues, func(q queue) bool { return strings.HasPrefix(q.Name, migration.OwnPrefix) })
 	b.unlisted = into(get, "/api/consumers", &b.consumers)
 	b.version = parseVersion(b.Version)
 	b.definitions = &b.file.Definitions

@@ -38,12 +38,12 @@ func (b *broker) unknownVersion() []Finding {
 	series := version{b.version[0], b.version[1]}
 	switch {
 	case !strings.HasPrefix(b.Version, series.series()):
-		return []Finding{{fmt.Sprintf("RabbitMQ's version %q cannot be read", b.Version), "the check assumes " + series.series()}}
+		return []Finding{finding(fmt.Sprintf("RabbitMQ's version %q cannot be read", b.Version), "the check assumes "+series.series())}
 	case newestKnown.before(series):
-		return []Finding{{
+		return []Finding{finding(
 			fmt.Sprintf("RabbitMQ %s is newer than this check, which knows versions up to %s", series.series(), newestKnown.series()),
 			"later changes are not listed: read RabbitMQ's release notes, or use a newer Understudy",
-		}}
+		)}
 	}
 	return nil
 }
@@ -221,7 +221,7 @@ func (r *Report) addRules(b *broker) {
 		if objects == "" {
 			continue
 		}
-		f := Finding{fmt.Sprintf("%s: in RabbitMQ %s, %s", objects, b.version.series(), x.there), x.here}
+		f := finding(fmt.Sprintf("%s: in RabbitMQ %s, %s", objects, b.version.series(), x.there), x.here)
 		if x.setting != "" {
 			f.Remedy += fmt.Sprintf(": set %s to %s", x.setting, x.value)
 			r.OlderRules[x.setting] = x.value

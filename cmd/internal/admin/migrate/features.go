@@ -14,7 +14,7 @@ import (
 func otherPlugins(enabled []string) (list []Finding) {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(enabled))) {
 		if !isLoginPlugin(name) && !slices.Contains(api.BuiltInPlugins, name) && !slices.Contains(api.ProtocolPlugins, name) {
-			list = append(list, Finding{"plugin " + name + " is enabled", "there is no such plugin: check that nothing depends on it"})
+			list = append(list, finding("plugin "+name+" is enabled", "there is no such plugin: check that nothing depends on it"))
 		}
 	}
 	return list
@@ -24,13 +24,13 @@ func otherPlugins(enabled []string) (list []Finding) {
 func protocolPlugins(enabled []string) (list []Finding) {
 	for _, name := range api.ProtocolPlugins {
 		if api.Enables(enabled, name) {
-			list = append(list, Finding{"plugin " + name + " is enabled",
-				"its listener is off by default: set " + api.PluginSetting(name) + " to on, or start with RabbitMQ's configuration"})
+			list = append(list, finding("plugin "+name+" is enabled",
+				"its listener is off by default: set "+api.PluginSetting(name)+" to on, or start with RabbitMQ's configuration"))
 		}
 	}
 	if api.Enables(enabled, "rabbitmq_mqtt") {
-		list = append(list, Finding{"MQTT sessions and retained messages are not migrated",
-			"let the subscribers empty their queues first and subscribe again here, and publish the retained messages again"})
+		list = append(list, finding("MQTT sessions and retained messages are not migrated",
+			"let the subscribers empty their queues first and subscribe again here, and publish the retained messages again"))
 	}
 	return list
 }
@@ -45,10 +45,10 @@ type vhost struct {
 func firehoses(vhosts []vhost) (list []Finding) {
 	for _, v := range vhosts {
 		if v.Tracing {
-			list = append(list, Finding{
-				"vhost '" + v.Name + "' has the firehose on",
+			list = append(list, finding(
+				"vhost '"+v.Name+"' has the firehose on",
 				`RabbitMQ does not export that: turn it on here with PUT /api/vhosts/NAME {"tracing": true}`,
-			})
+			))
 		}
 	}
 	return list
@@ -61,18 +61,18 @@ func bridgeFindings(parameters []api.Parameter) (list []Finding) {
 			continue
 		}
 		what := p.Component + " " + called(p.Name, p.Vhost)
-		list = append(list, Finding{what,
-			"migrate import leaves it at RabbitMQ until you move it with migrate bridges; definitions import would start a second copy"})
+		list = append(list, finding(what,
+			"migrate import leaves it at RabbitMQ until you move it with migrate bridges; definitions import would start a second copy"))
 		var value map[string]any
 		_ = json.Unmarshal(p.Value, &value) // the import reports a value that is no object
 		if value["trust-user-id"] == true {
-			list = append(list, Finding{what + " has trust-user-id", "the user-id of another user is removed from its messages"})
+			list = append(list, finding(what+" has trust-user-id", "the user-id of another user is removed from its messages"))
 		}
 		if uris := fmt.Sprint(value["src-uri"], value["dest-uri"], value["uri"]); strings.Contains(uris, "localhost") ||
 			strings.Contains(uris, "127.0.0.1") {
-			list = append(list, Finding{
-				what + " connects to localhost", "localhost will be an Understudy node's host: use amqp:///VHOST for this cluster",
-			})
+			list = append(list, finding(
+				what+" connects to localhost", "localhost will be an Understudy node's host: use amqp:///VHOST for this cluster",
+			))
 		}
 	}
 	return list

@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"regexp"
@@ -26,8 +25,10 @@ type Report struct {
 	Messages uint64    `json:"messages"`
 	Bytes    uint64    `json:"bytes"` // total size of the message bodies
 	Seconds  float64   `json:"seconds"`
-	// NotCarried are the uses of RabbitMQ that do not work in full while two brokers share them.
+	// NotCarried are the uses of RabbitMQ in which an application may miss messages while two brokers share them. With
+	// Caveats, all messages arrive, but with a difference.
 	NotCarried []Finding `json:"not_carried"`
+	Caveats    []Finding `json:"caveats"`
 	// Settings are the equivalents of RabbitMQ's configuration, without passwords, if it was given.
 	Settings map[string]string `json:"settings,omitempty"`
 	// OlderRules are the settings that restore the rules of RabbitMQ's version.
@@ -46,7 +47,11 @@ type Report struct {
 type Finding struct {
 	What   string `json:"what"`
 	Remedy string `json:"remedy"` // for a difference: how this broker behaves
+	// Objects has all objects of a usage that is not carried, or has a caveat.
+	Objects []string `json:"objects,omitempty"`
 }
+
+func finding(what, remedy string) Finding { return Finding{What: what, Remedy: remedy} }
 
 // Conservative transfer rates, from which the duration of a migration is estimated.
 const (
@@ -77,16 +82,17 @@ func Check(get Get, rules definitions.State, conf *rabbitkeys.Result) (*Report, 
 	r := &Report{Version: b.Version, Queues: len(b.queues), InTheWay: []Finding{}, Differs: []Finding{}, Clients: clientsOf(b.connections)}
 	r.defined = *b.definitions
 	r.OlderRules = map[string]string{}
-	r.NotCarried = b.notCarried(arrivalUsages)
+	r.NotCarried = b.notCarried()
+	r.Caveats = b.findSplits(caveats)
 	for _, fault := range plan.LeftOut {
-		r.InTheWay = append(r.InTheWay, Finding{fault, "change it in RabbitMQ, or skip it with migrate import --skip-refused"})
+		r.InTheWay = append(r.InTheWay, finding(fault, "change it in RabbitMQ, or skip it with migrate import --skip-refused"))
 	}
 	for _, q := range b.queues {
 		r.Messages += q.Messages
 		r.Bytes += q.Bytes
 	}
 	r.Seconds = max(float64(r.Messages)/messagesPerSecond, float64(r.Bytes)/bytesPerSecond)
-	r.InTheWay = append(r.InTheWay, slices.Concat(b.filledStreams(), foreign(b.connections))...)
+	r.InTheWay = append(r.InTheWay, slices.Concat(b.filledStreams(), foreign(b.connections), b.refusedRetries(), b.crowdedVhosts())...)
 	r.Differs = append(r.Differs, slices.Concat(
 		b.unknownVersion(),
 		differencesOf(b.withPolicies()),
@@ -103,8 +109,8 @@ func Check(get Get, rules definitions.State, conf *rabbitkeys.Result) (*Report, 
 func (b *broker) filledStreams() (list []Finding) {
 	for _, q := range b.queues {
 		if q.isStream() && q.Messages > 0 {
-			list = append(list, Finding{fmt.Sprintf("queue %s is a stream with %s", called(q.Name, q.Vhost), plural(q.Messages, "message")),
-				"a stream's messages are not migrated: switch its publishers first, and its readers once they have read everything"})
+			list = append(list, finding(fmt.Sprintf("queue %s is a stream with %s", called(q.Name, q.Vhost), plural(q.Messages, "message")),
+				"a stream's messages are not migrated: switch its publishers first, and its readers once they have read everything"))
 		}
 	}
 	return list
@@ -155,14 +161,14 @@ var supportedProtocol = regexp.MustCompile(`^(AMQP|Direct|(Web )?(MQTT|STOMP)) `
 func foreign(all []connection) (list []Finding) {
 	by := map[string][]string{}
 	for _, c := range all {
-		if !supportedProtocol.MatchString(c.Protocol) {
+		if c.Protocol != "" && !supportedProtocol.MatchString(c.Protocol) { // without statistics, RabbitMQ names none
 			by[c.Protocol] = append(by[c.Protocol], c.Name)
 		}
 	}
 	for protocol, names := range by {
-		list = append(list, Finding{fmt.Sprintf("%s over %s",
-			some(len(names), "client", names[0]), cmp.Or(protocol, "an unknown protocol")),
-			"switch these clients to AMQP 0-9-1 or 1.0"})
+		list = append(list, finding(fmt.Sprintf("%s over %s",
+			some(len(names), "client", names[0]), protocol),
+			"switch these clients to AMQP 0-9-1 or 1.0"))
 	}
 	slices.SortFunc(list, func(a, b Finding) int { return strings.Compare(a.What, b.What) })
 	return list
@@ -177,7 +183,7 @@ func some(n int, what, such string) string {
 }
 
 var pluralPredicates = strings.NewReplacer(
-	"that is ", "that are ", "and has ", "and have ", "by its ", "by their ",
+	"that is ", "that are ", "and has ", "and have ", "and keeps ", "and keep ", "by its ", "by their ",
 	"that rejects", "that reject", "that deduplicates", "that deduplicate", "that dead-letters", "that dead-letter")
 
 func plural(n uint64, what string) string {
@@ -197,7 +203,7 @@ func plural(n uint64, what string) string {
 func differencesOf(d *api.Definitions) (list []Finding) {
 	for _, x := range differences {
 		if n, such := x.find(d); n > 0 {
-			list = append(list, Finding{some(n, x.what, such), x.here})
+			list = append(list, finding(some(n, x.what, such), x.here))
 		}
 	}
 	return list

@@ -66,7 +66,7 @@ func (r *returning) user(u *api.DefinedUser) bool {
 		r.differ("user whose password was set here", "'"+u.Name+"'", "the password that the user has at RabbitMQ stays in force")
 	} else {
 		r.InTheWay = append(r.InTheWay,
-			Finding{"the password of user '" + u.Name + "' was set here", "RabbitMQ cannot check its hash: set the password there"})
+			finding("the password of user '"+u.Name+"' was set here", "RabbitMQ cannot check its hash: set the password there"))
 	}
 	return true
 }

@@ -1,6 +1,7 @@
 // Package migrate moves a running RabbitMQ's workload to this broker. Check reports blockers and
 // differences, and Follow moves the messages. MoveBridge moves a shovel or a federation upstream.
-// CheckReturn and DelayedReturn prepare the way back.
+// CheckReturn and DelayedReturn prepare the way back. Agree completes an import, and a node repeats
+// the check during a migration with Examine.
 //
 // Guarantees: Check sends only GET requests, so it changes nothing. It validates definitions with
 // the same code as the import. Follow with Finish returns nil only after RabbitMQ has reported that

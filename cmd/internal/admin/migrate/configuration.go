@@ -31,10 +31,10 @@ func (r *Report) addConfiguration(enabled []string, conf *rabbitkeys.Result) {
 		switch {
 		case !slices.Contains(enabled, p.name):
 		case conf == nil:
-			r.InTheWay = append(r.InTheWay, Finding{what, "RabbitMQ's API does not show its settings: pass the file with --rabbitmq-conf"})
+			r.InTheWay = append(r.InTheWay, finding(what, "RabbitMQ's API does not show its settings: pass the file with --rabbitmq-conf"))
 		case conf.Logins.Parameters[p.becomes] == nil && conf.Logins.Settings[p.becomes] == "":
 			r.Differs = append(r.Differs,
-				Finding{what, "the file does not use it, so it is not carried over: check that advanced.config does not either"})
+				finding(what, "the file does not use it, so it is not carried over: check that advanced.config does not either"))
 		}
 	}
 	if conf == nil {
@@ -50,9 +50,9 @@ func (r *Report) addConfiguration(enabled []string, conf *rabbitkeys.Result) {
 	}
 	for _, f := range conf.Findings {
 		if f.Blocker {
-			r.InTheWay = append(r.InTheWay, Finding{f.Subject(), f.Remedy})
+			r.InTheWay = append(r.InTheWay, finding(f.Subject(), f.Remedy))
 		} else {
-			r.Differs = append(r.Differs, Finding{f.Subject(), f.Remedy})
+			r.Differs = append(r.Differs, finding(f.Subject(), f.Remedy))
 		}
 	}
 }

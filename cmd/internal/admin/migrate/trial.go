@@ -52,10 +52,10 @@ func (r *Report) Try(ctx context.Context, logins Logins, sample identity.Secret)
 		if trial.Backend == identity.LocalName && logins.Parameters[ldap.Parameter] != "" {
 			remedy += "; the directory checks only users without a local password, so clear that of this user"
 		}
-		r.InTheWay = append(r.InTheWay, Finding{trial.Sample + " would be refused", remedy})
+		r.InTheWay = append(r.InTheWay, finding(trial.Sample+" would be refused", remedy))
 	case len(trial.Tags)+len(trial.Rights) == 0:
-		r.InTheWay = append(r.InTheWay, Finding{trial.Sample + " would get no permission in any vhost, and no tag",
-			"compare its scopes or groups with the rules; aliases and other settings in advanced.config are not translated"})
+		r.InTheWay = append(r.InTheWay, finding(trial.Sample+" would get no permission in any vhost, and no tag",
+			"compare its scopes or groups with the rules; aliases and other settings in advanced.config are not translated"))
 	}
 }
 

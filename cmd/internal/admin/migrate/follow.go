@@ -53,6 +53,7 @@ type Follow struct {
 	Poll, Calm time.Duration
 	Note       func(text string) // receives progress lines; called from several goroutines
 
+	load       migration.Load
 	emptied    string                          // names From in a sentence
 	migrations map[string]*migration.Migration // by the vhost of From
 	excluded   map[string]string               // the reasons why other vhosts have no migration
@@ -118,7 +119,7 @@ func (f *Follow) runUntilCalm(ctx context.Context) error {
 	defer running.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	for calmSince := time.Now(); ; {
+	for calmSince, before := time.Now(), f.Moved(); ; {
 		for from, to := range f.newVhosts(ctx) {
 			m := f.newMigration(from, to)
 			f.migrations[from] = m
@@ -127,8 +128,8 @@ func (f *Follow) runUntilCalm(ctx context.Context) error {
 		state := ""
 		if f.Finish {
 			r := f.remainder(ctx)
-			if state = f.describe(r); len(r.Pending) > 0 {
-				calmSince = time.Now()
+			if state = f.describe(r); len(r.Pending) > 0 || f.Moved() != before {
+				calmSince, before = time.Now(), f.Moved()
 			} else if time.Since(calmSince) >= f.Calm {
 				return nil
 			}
@@ -195,7 +196,7 @@ func (f *Follow) targetOf(vhost string, local []string) string {
 func (f *Follow) newMigration(from, to string) *migration.Migration {
 	o := migration.Options{
 		There: f.From.end(from), Here: f.To.end(to),
-		Mode: api.MigrationMove, Queues: f.Queues, Prefetch: f.Prefetch,
+		Mode: api.MigrationMove, Queues: f.Queues, Prefetch: f.Prefetch, Load: &f.load,
 		Logger: slog.New(slog.NewTextHandler(noteWriter(f.Note), nil)).With("vhost", from),
 	}
 	if f.Finish {

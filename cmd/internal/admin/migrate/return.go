@@ -16,6 +16,7 @@ type Return struct {
 	InTheWay   []Finding `json:"in_the_way"`
 	Differs    []Finding `json:"differs"`
 	NotCarried []Finding `json:"not_carried"`
+	Caveats    []Finding `json:"caveats"`
 
 	export api.Definitions
 }
@@ -63,7 +64,9 @@ func CheckReturn(here, there Get) (_ *Return, err error) {
 	r.Version = r.there.Version
 	r.InTheWay = append(r.here.findUsages(r.missingFeatures()), r.here.filledStreams()...)
 	r.Differs = append(r.here.findUsages(r.otherRules()), r.there.unknownVersion()...)
-	r.NotCarried = r.here.notCarried(returnUsages)
+	r.InTheWay = append(r.InTheWay, append(r.here.refusedRetries(), r.there.crowdedVhosts()...)...)
+	r.NotCarried = r.here.notCarried()
+	r.Caveats = r.here.findSplits(caveats)
 	for _, s := range sessions {
 		if bridge.OwnsSession(s.ID) {
 			continue
@@ -74,7 +77,7 @@ func CheckReturn(here, there Get) (_ *Return, err error) {
 	r.exportAll()
 	r.findDeleted()
 	for _, x := range r.remarks {
-		*x.list = append(*x.list, Finding{some(x.n, x.what, x.such), x.effect})
+		*x.list = append(*x.list, finding(some(x.n, x.what, x.such), x.effect))
 	}
 	return &r.Return, nil
 }
@@ -93,14 +96,6 @@ func (r *returning) add(list *[]Finding, what string, object any, effect string)
 		return
 	}
 	r.remarks = append(r.remarks, &remark{list, what, effect, fmt.Sprint(object), 1})
-}
-
-// returnUsages need what RabbitMQ does not let a publisher set.
-var returnUsages = []usage{
-	{allQueues, "a forwarded message keeps its routing key, but the name of its exchange gets the prefix understudy.moved"},
-	{allQueues, "a forwarded message that expires has its remaining lifetime in the property expiration"},
-	{allQueues, "user_id becomes the header x-original-user-id, unless the migration's user at RabbitMQ has the tag impersonator"},
-	{exchangesOfType(typeDelayed), "its messages are forwarded when they are due: move them sooner with understudy migrate return delayed"},
 }
 
 // missingFeatures returns the usages that would stop working at the RabbitMQ.

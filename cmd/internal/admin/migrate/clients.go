@@ -4,18 +4,26 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 )
 
 // connection is a client connection, as RabbitMQ's API lists it.
 type connection struct {
 	Name, Protocol string
-	User           string
+	User, Vhost    string
 	Properties     struct {
 		Product  any `json:"product"`
 		Version  any `json:"version"`
 		Platform any `json:"platform"`
 		Title    any `json:"connection_name"`
 	} `json:"client_properties"`
+}
+
+func (c *connection) name() string { return c.Name }
+
+func (c *connection) ofMigration() bool {
+	return c.Properties.Title == bridge.MigrationTitle || c.Properties.Title == bridge.FollowTitle
 }
 
 // Client is a version of a client library that has connections to RabbitMQ.

@@ -46,21 +46,24 @@ func TestEachClaimIsRunAgainstRabbitMQ(t *testing.T) {
 }
 
 func TestEachUsageIsNamedOnlyIfItIsInUse(t *testing.T) {
-	if r := check(t, with(nil)); len(r.NotCarried) > 0 {
+	if r := check(t, with(nil)); len(r.NotCarried)+len(r.Caveats) > 0 {
 		t.Errorf("an empty broker: %v", r.NotCarried)
 	}
 	a := with(answers{
-		"/api/queues": `[{"name":"s","type":"stream"},{"name":"federation: x","exclusive":true},{"name":"q","vhost":"/","type":"quorum",
+		"/api/queues": `[{"name":"s","type":"stream"},{"name":"federation: x","exclusive":true},
+			{"name":"shared","auto_delete":true,"consumers":2},{"name":"q","vhost":"/","type":"quorum",
 			"durable":true,"auto_delete":true,"consumers":2,"message_stats":{"get":1},
 			"arguments":{"x-single-active-consumer":true,"x-max-priority":2,"x-message-deduplication":true,"x-dead-letter-exchange":""}}]`,
 		"/api/consumers":   `[{"queue":{"name":"q"},"exclusive":true,"arguments":[]},{"arguments":{"x-priority":-1}}]`,
 		"/api/connections": `[{"protocol":"AMQP 1-0"},{"protocol":"Web MQTT 5-0"}]`,
 		"/api/definitions": `{"exchanges":[{"type":"x-delayed-message"},{"type":"x-message-deduplication"},{"type":"x-modulus-hash"}],
 			"queues":[{"name":"q","vhost":"/"}],"bindings":[{"source":"amq.rabbitmq.event"}],
-			"policies":[{"vhost":"/","name":"p","pattern":"^q","definition":{"message-ttl":1,"max-length":1,"overflow":"reject-publish"}}]}`,
+			"policies":[{"vhost":"/","name":"p","pattern":"^q","definition":{"message-ttl":1,"max-length":1,"delivery-limit":1,
+			"overflow":"reject-publish"}}]}`,
 	})
 	r := check(t, a)
-	if len(r.NotCarried) != len(splitUsages)+len(arrivalUsages) || !strings.Contains(fmt.Sprint(r.Differs), "rejects publishes") {
+	if len(r.NotCarried) != len(notCarried) || len(r.Caveats) != len(caveats) ||
+		!strings.Contains(fmt.Sprint(r.Differs), "rejects publishes") {
 		t.Errorf("%+v", r)
 	}
 	delete(a, "/api/consumers")

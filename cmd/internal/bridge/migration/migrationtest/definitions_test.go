@@ -1,0 +1,177 @@
+package migrationtest
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/admin/migrate"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
+)
+
+// This file tests the comparison with the last agreed definitions.
+
+// settled is longer than the mirror takes to pass a deletion on, and to report a difference.
+const settled = 15 * time.Second
+
+// importAll runs `migrate import`, and returns its report on stale objects.
+func (s *scene) importAll() string {
+	s.t.Helper()
+	get := func(path string) ([]byte, error) { return s.there.request("GET", path, "") }
+	text, _, err := migrate.Importable(get)
+	must(s.t, err)
+	nodetest.Call(s.t, s.here, "POST", "/api/definitions", string(text), 204)
+	stale, err := migrate.Agree(func(method, path string, body any) ([]byte, error) {
+		text, _ := json.Marshal(body)
+		return s.here.request(method, path, string(text))
+	}, get, text, false)
+	must(s.t, err)
+	return fmt.Sprint(stale)
+}
+
+func (b *broker) restart() {
+	nodetest.Stop(b.t, b.Node)
+	b.start()
+}
+
+func (b *broker) want(path, text string, shown bool) {
+	b.t.Helper()
+	if b.shows(path, text) != shown {
+		b.t.Errorf("%s has %s: %v", path, text, !shown)
+	}
+}
+
+// deployment gives production one object of each kind, and returns the requests that delete them.
+func (s *scene) deployment() (deletions []string) {
+	c := s.there.client().durable("billing", nil).durable("gone-queue", nil).bind("gone-queue", "amq.topic", "#")
+	c.bind("billing", "amq.direct", "gone-key").bind("billing", "amq.direct", "kept").temporary("gone-cache", false)
+	c.leave()
+	for _, x := range [][2]string{
+		{"/api/exchanges/%2F/gone-exchange", `{"type":"topic","durable":true}`},
+		{"/api/users/gone-user", `{"password":"a long password","tags":""}`},
+		{"/api/permissions/%2F/gone-user", `{"configure":".*","write":".*","read":".*"}`},
+		{"/api/policies/%2F/gone-policy", `{"pattern":"^x","definition":{"max-length":5}}`},
+	} {
+		nodetest.Call(s.t, s.there, "PUT", x[0], x[1], 201)
+	}
+	return []string{
+		"queues/%2F/gone-queue", "queues/%2F/gone-cache", "bindings/%2F/e/amq.direct/q/billing/gone-key", "exchanges/%2F/gone-exchange",
+		"users/gone-user", "policies/%2F/gone-policy",
+	}
+}
+
+func (b *broker) deleteAll(paths []string) {
+	for _, path := range paths {
+		nodetest.Call(b.t, b, "DELETE", "/api/"+path, "", 204)
+	}
+}
+
+func TestNothingThatProductionHasDeletedReturns(t *testing.T) {
+	for _, moment := range []string{"before the second import", "before the start", "during the migration"} {
+		t.Run(moment, func(t *testing.T) {
+			simulate(t, func(t *testing.T, s *scene) {
+				deletions := s.deployment()
+				s.importAll()
+				if moment == "during the migration" {
+					s.move()
+				}
+				s.there.deleteAll(deletions)
+				if moment == "before the second import" {
+					s.importAll()
+					s.here.want("/api/definitions", "gone-", false)
+				}
+				s.move()
+				for range 2 {
+					time.Sleep(3 * settled)
+					s.there.want("/api/definitions", "gone-", false)
+					s.here.want("/api/bindings", "gone-key", false)
+					s.here.want("/api/bindings", "kept", true)
+					if differences := s.status().Differences; (len(differences) == 0) != (moment == "before the second import") {
+						t.Errorf("the differences are %q", differences)
+					}
+					s.here.restart()
+				}
+			})
+		})
+	}
+}
+
+func TestAnImportKeepsMessagesAndWhateverMayServeProductionHere(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		deletions := s.deployment()
+		s.importAll()
+		s.here.client().fill("", "gone-queue", 1).leave()
+		s.there.deleteAll(deletions[:1])
+		if report := s.importAll(); !strings.Contains(report, "not empty") {
+			t.Errorf("the import reports %s", report)
+		}
+		s.move()
+		s.stop()
+		s.there.deleteAll(deletions[2:])
+		s.importAll()
+		for _, name := range []string{"gone-queue", "gone-key", "gone-user", "gone-policy"} {
+			s.here.want("/api/definitions", name, true)
+		}
+	})
+}
+
+func TestATrialsDeletionsDoNotReachProduction(t *testing.T) {
+	simulate(t, func(_ *testing.T, s *scene) {
+		deletions := s.deployment()
+		s.importAll()
+		s.here.deleteAll(deletions[:4])
+		s.move()
+		time.Sleep(settled)
+		for _, name := range []string{"gone-queue", "gone-key", "gone-exchange"} {
+			s.bothWays(func(b, _ *broker) { b.want("/api/definitions", name, true) })
+		}
+	})
+}
+
+func TestAQueueThatIsDeclaredAgainCostsTheOtherHalfNoBinding(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		s.deployment()
+		s.importAll()
+		s.move()
+		s.here.client().consume("billing", 0)
+		time.Sleep(delay)
+		s.there.deleteAll([]string{"queues/%2F/billing"})
+		s.here.await("/api/problems", "migration-blocker", true)
+		s.there.want("/api/queues", "billing", false)
+		s.there.client().durable("billing", nil)
+		time.Sleep(settled)
+		s.here.want("/api/bindings", "kept", true)
+		if status := s.status(); !strings.Contains(fmt.Sprint(status.Differences), "with key 'kept' was deleted at RabbitMQ") {
+			t.Errorf("the status is %+v", status)
+		}
+	})
+}
+
+func TestADifferenceAtTheEmptiedBrokerStopsTheFinish(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		s.importAll()
+		s.move()
+		const policy = `{"pattern":"^x","definition":{"max-length":5}}`
+		nodetest.Call(t, s.there, "PUT", "/api/policies/%2F/late", policy, 201)
+		nodetest.Call(t, s.here, "PUT", "/api/policies/%2F/own", policy, 201)
+		stuck := func(mode string) string {
+			s.setMode(mode)
+			time.Sleep(settled)
+			s.here.await("/api/migrations", `"settled":true`, true)
+			return fmt.Sprint(s.status().Stuck)
+		}
+		if got := stuck(api.MigrationFinish); got != "[policy 'late' was added at RabbitMQ: run understudy migrate import]" {
+			t.Errorf("the finish is stopped by %s", got)
+		}
+		s.importAll()
+		if got := stuck(api.MigrationFinish); got != "[]" {
+			t.Errorf("after an import, the finish is stopped by %s", got)
+		}
+		if got := stuck(api.MigrationReturn); !strings.Contains(got, "policy 'own' was added in this cluster") {
+			t.Errorf("the return is stopped by %s", got)
+		}
+	})
+}

@@ -1,0 +1,54 @@
+package migration
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge/migration/agreed"
+)
+
+// RecordStore keeps the last agreed definitions of a vhost.
+type RecordStore interface {
+	Load(context.Context) ([]api.AgreedPart, error)
+	// Save replaces the parts that Load has returned, or that the last Save has stored.
+	Save(ctx context.Context, old, parts []api.AgreedPart) error
+}
+
+// record is the pair's agreed.Record, with its stored form. It belongs to the goroutine of the surveys.
+type record struct {
+	*agreed.Record
+	store  RecordStore // may be nil
+	stored []api.AgreedPart
+}
+
+func (p *pair) loadRecord(ctx context.Context) (r *record, err error) {
+	r = &record{store: p.o.Records}
+	if r.store != nil {
+		r.stored, err = r.store.Load(ctx)
+	}
+	if err == nil {
+		r.Record, err = agreed.Decode(r.stored, p.at[there].Cluster, p.ends[there].Broker.Vhost())
+	}
+	if err != nil { // without the record, every deleted object would return
+		return nil, fmt.Errorf("the agreed definitions cannot be read: %w", err)
+	}
+	return r, nil
+}
+
+// saveRecord stores the record's changes. A failure does not stop the forwarding.
+func (p *pair) saveRecord(ctx context.Context, r *record) {
+	if r.store == nil || p.o.Mode == api.MigrationTry {
+		return
+	}
+	parts := r.Encode(len(r.stored))
+	if slices.EqualFunc(parts, r.stored, api.AgreedPart.Equal) {
+		return
+	}
+	if err := r.store.Save(ctx, r.stored, parts); err != nil {
+		p.notes.add(r, fmt.Sprintf("the agreed definitions cannot be stored, so a restart may declare deleted objects again: %v", err))
+		return
+	}
+	r.stored = parts
+}
