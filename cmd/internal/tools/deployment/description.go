@@ -4,8 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"net/url"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
@@ -61,6 +63,9 @@ func (d *Description) parse() (sites []site, err error) {
 			return nil, fmt.Errorf("--site %q: %w", name, err)
 		}
 		for _, host := range s.hosts {
+			if ip, err := netip.ParseAddr(host); err == nil {
+				host = ip.Unmap().String()
+			}
 			if slices.Contains(seen, host) {
 				return nil, fmt.Errorf("--site: %s is listed twice", host)
 			}
@@ -113,8 +118,28 @@ func (d *Description) checkProtection(sites int) error {
 		return errors.New("--backup-to is missing: name a place that outlives the sites, or pass none")
 	case !backup.InS3(d.BackupTo) && d.Store != backup.StoreFiles{}:
 		return errors.New("the flags for S3 need --backup-to s3://BUCKET/PATH")
+	case backup.InS3(d.BackupTo) && !isURL(d.BackupTo):
+		return errors.New("--backup-to must name a bucket, as in s3://BUCKET/PATH")
+	case d.Store.Endpoint != "" && !isURL(d.Store.Endpoint):
+		return errors.New("--s3-endpoint must be a URL, such as https://HOST:9000")
+	case hasWitness && !hasValidPorts(d.Witness):
+		return errors.New("--witness has a port that is not between 1 and 65535")
 	case d.Kubernetes && !backup.InS3(d.BackupTo) && d.BackupTo != None:
 		return errors.New("with --kubernetes, --backup-to must be s3://BUCKET/PATH, because the pods share no directory")
 	}
 	return nil
+}
+
+func isURL(text string) bool {
+	u, err := url.Parse(text)
+	return err == nil && u.Hostname() != "" && hasValidPorts(text)
+}
+
+var portOfHost = regexp.MustCompile(`:(\d+)(,|/|\?|$)`)
+
+func hasValidPorts(text string) bool {
+	return !slices.ContainsFunc(portOfHost.FindAllStringSubmatch(text, -1), func(found []string) bool {
+		port, err := strconv.ParseUint(found[1], 10, 16)
+		return err != nil || port == 0
+	})
 }

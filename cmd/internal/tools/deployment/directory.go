@@ -58,6 +58,11 @@ func (d *directory) add(dir string, files map[string][]byte) {
 
 // save writes the files, unless there was an error. Only their owner can read them.
 func (d *directory) save(record []byte) error {
+	for name := range d.files { // a file in place of a directory would stop the writing halfway
+		if _, err := os.ReadFile(filepath.Join(d.path, name)); !errors.Is(err, fs.ErrNotExist) {
+			d.fail(name, err)
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(d.files)) {
 		if d.err == nil {
 			d.fail(name, replace(filepath.Join(d.path, name), d.files[name]))

@@ -1,6 +1,7 @@
 package deployment
 
 import (
+	"bytes"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 	"github.com/understudy-mq/understudy/internal/textfile"
+	"github.com/understudy-mq/understudy/internal/tokenfile"
 )
 
 // Result describes a written deployment.
@@ -55,14 +57,45 @@ func Write(path string, d Description, now time.Time) (Result, error) {
 		return Result{}, console.Usagef("%w", err)
 	}
 	w := &writer{Description: &d, directory: &directory{path: path, files: map[string][]byte{}}, sites: sites, now: now}
-	for _, step := range []func() error{w.readRecord, w.readInputs, w.keepSecrets, w.addNodes, w.addClients} {
+	for _, step := range []func() error{w.readRecord, w.readInputs, w.keepSecrets, w.addNodes, w.addClients, w.checkRecord} {
 		if err := step(); err != nil {
 			return Result{}, err
 		}
 	}
 	text, _ := json.MarshalIndent(w.record, "", "  ") // strings cannot fail
 	result := Result{Directory: path, Targets: w.targets, Renewed: w.complete, Expires: now.Add(certificateLife - clockSlack)}
-	return result, w.save(append(text, '\n'))
+	if err := w.save(append(text, '\n')); err != nil {
+		return result, err
+	}
+	return result, w.setAsideRemoved()
+}
+
+// checkRecord refuses to change a node's settings without the record, because the nodes would get other ids. An
+// interrupted first run has written the same settings.
+func (w *writer) checkRecord() error {
+	for name, text := range w.files {
+		old, err := os.ReadFile(filepath.Join(w.path, name))
+		if !w.complete && filepath.Ext(name) == ".yaml" && err == nil && !bytes.Equal(old, text) {
+			return console.Usagef("%s has other settings, but no %s: restore that from your copy, or choose another directory", w.path, recordFile)
+		}
+	}
+	return nil
+}
+
+// setAsideRemoved moves the directories of former hosts, so that no loop over the hosts copies secrets to them.
+func (w *writer) setAsideRemoved() error {
+	for _, hosts := range w.record.Hosts {
+		for _, host := range hosts {
+			from, to := filepath.Join(w.path, "hosts", host), filepath.Join(w.path, "removed", host)
+			if _, err := os.Stat(from); err != nil || checkHost(host) != nil || slices.Contains(w.targets, filepath.Join("hosts", host)) {
+				continue
+			}
+			if err := errors.Join(os.MkdirAll(filepath.Dir(to), 0o700), os.RemoveAll(to), os.Rename(from, to)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (w *writer) readRecord() error {
@@ -109,6 +142,13 @@ func (w *writer) readInputs() error {
 			}
 			w.shared[x.name] = text
 		}
+	}
+	if w.WitnessToken == "" {
+		return nil
+	}
+	lines := tokenfile.Parse(w.shared["witness-token"])
+	if len(lines) == 0 || (!strings.HasPrefix(w.Witness, "consul") && !strings.Contains(lines[0], ":")) {
+		return console.Usagef("--witness-token-file must hold Consul's token, etcd's USER:PASSWORD, or S3's ACCESS_KEY:SECRET_KEY")
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"errors"
 	"io/fs"
 	"maps"
 	"os"
@@ -113,7 +114,7 @@ func TestWritingAgainRenewsAndAddsButKeepsSecretsAndIDs(t *testing.T) {
 	d.Sites[1] = "west=b4,b3,b1"
 	after := write(t, dir, d, later)
 	for name, text := range before {
-		changes := strings.HasSuffix(name, "tls.crt") || strings.Contains(text, "b2")
+		changes := strings.HasSuffix(name, "tls.crt") || strings.Contains(name+text, "b2")
 		if after[name] != text && !changes {
 			t.Errorf("%s has changed", name)
 		}
@@ -148,6 +149,11 @@ func TestABadDescriptionWritesNothing(t *testing.T) {
 		"--backup-to is":     func(d *Description) { d.BackupTo = "" },
 		"--backup-to: must":  func(d *Description) { d.BackupTo = "backups" },
 		"ACCESS_KEY":         func(d *Description) { d.Store.Credentials = "doc.go" },
+		"fd00::3 is listed":  func(d *Description) { d.Sites[1] = "west=fd00:0::3" },
+		"name a bucket":      func(d *Description) { d.BackupTo = "s3://" },
+		"must be a URL":      func(d *Description) { d.Store.Endpoint = "not a URL" },
+		"1 and 65535":        func(d *Description) { d.Witness = "etcd://10.0.2.1:99999/mq" },
+		"USER:PASSWORD":      func(d *Description) { d.WitnessToken = os.DevNull },
 		"--s3-endpoint":      func(d *Description) { d.Store.Endpoint = "https://store" },
 	} {
 		dir, d := t.TempDir(), pair()
@@ -193,5 +199,29 @@ func TestASiteOnKubernetesGetsValuesAndOneSecret(t *testing.T) {
 	east, west := files["east/values.yaml"], files["west/values.yaml"]
 	if !strings.Contains(east, "failover: automatic") || strings.Replace(east, "siteName: east", "siteName: west", 1) != west {
 		t.Errorf("the values differ in more than the site's name:\n%s\n%s", east, west)
+	}
+}
+
+func TestAChangedDirectoryMisleadsNobody(t *testing.T) {
+	dir, d := t.TempDir(), pair()
+	write := func() error {
+		_, err := Write(dir, d, today)
+		return err
+	}
+	obstacle := filepath.Join(dir, "sidecar")
+	if err := os.WriteFile(obstacle, nil, 0o600); err != nil || write() == nil || len(filesIn(t, dir)) != 1 {
+		t.Fatalf("beside a file in place of a directory, there are %d files (error: %v)", len(filesIn(t, dir)), err)
+	}
+	err := errors.Join(os.Remove(obstacle), write())
+	d.Sites[1] = "west=b1,b2,b4"
+	if err := errors.Join(err, write()); err != nil {
+		t.Fatal(err)
+	}
+	if files := filesIn(t, dir); files["hosts/b3/tls.key"] != "" || files["removed/b3/tls.key"] == "" {
+		t.Error("a removed host's directory is still among the hosts")
+	}
+	err = errors.Join(os.Remove(filepath.Join(dir, recordFile)), write())
+	if err == nil || !strings.Contains(err.Error(), "but no "+recordFile) {
+		t.Errorf("without the record, the error is %v", err)
 	}
 }
