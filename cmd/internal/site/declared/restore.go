@@ -79,7 +79,25 @@ func (b Backups) Choose(ctx context.Context, progress func(done, total int64)) (
 		inSettings := strings.NewReplacer("--backup ", "restore-backup: ", "--at", "restore-at", "--identity-file", "restore-identity-file")
 		return nil, nil, fmt.Errorf("restore-from %s: %s", cfg.RestoreFrom, inSettings.Replace(err.Error()))
 	}
-	return past, chosen, nil
+	return past, chosen, b.refuseOutdated(ctx, chosen)
+}
+
+// refuseOutdated refuses a restore from a place that the backups have since left. The restored cluster would lack the
+// newer messages, and its backups would displace those that have them.
+func (b Backups) refuseOutdated(ctx context.Context, chosen *backup.Backup) error {
+	to := b.Config.BackupTo
+	if to == "" || to == b.Config.RestoreFrom {
+		return nil
+	}
+	list, err := b.list(ctx, to)
+	if err != nil {
+		return fmt.Errorf("backup-to: %w", err)
+	}
+	if slices.ContainsFunc(list, func(other *backup.Backup) bool { return other.Until.After(chosen.Until) }) {
+		return fmt.Errorf("%s has newer backups than restore-from. To restore them, set restore-from to that place. "+
+			"To give them up, choose another backup-to", to)
+	}
+	return nil
 }
 
 // mark returns the name of the file in backup-to that records this restore, or "" if a repeat would be harmless.

@@ -98,6 +98,11 @@ func describeMissing(answers []Answer) string {
 	return strings.Join(parts, ", ")
 }
 
+func waitForOtherSite(missing []Answer) Role {
+	return wait("these nodes of site %s have not answered whether they have data: %s. Start them. If that site is permanently lost, "+
+		"remove it from the setting sites", missing[0].Listed, describeMissing(missing))
+}
+
 // mismatch describes settings on which the nodes disagree, or returns "". Without this check, two nodes could each take
 // themselves for the founder, or one node could answer for two.
 func (s *Survey) mismatch() string {
@@ -167,8 +172,7 @@ func (s *Survey) RoleOfEmpty() Role {
 	}
 	// An unanswering site may be the primary. Founding a cluster would then make two.
 	if missing := s.missing(false); len(missing) > 0 {
-		return wait("these nodes of site %s have not answered whether they have data: %s. Start them. If that site is permanently lost, "+
-			"remove it from the setting sites", missing[0].Listed, describeMissing(missing))
+		return waitForOtherSite(missing)
 	}
 	if s.Self.Site != s.Self.Founder {
 		return wait("site %s has yet to start its cluster", s.Self.Founder)
@@ -177,12 +181,13 @@ func (s *Survey) RoleOfEmpty() Role {
 }
 
 // RoleInRecovery decides the next step of a node with the data of the cluster that the setting recover-from names.
-// impatient says that the lost nodes have had their time to answer.
+// impatient says that the lost nodes of this site have had their time to answer.
 func (s *Survey) RoleInRecovery(survivor uint64, impatient bool) Role {
 	leads := func(same bool) bool {
 		return len(s.of(true, func(a Answer) bool { return a.Leader && a.Site == a.Listed && (a.Cluster == s.Self.Cluster) == same })) > 0
 	}
-	switch serving := s.of(false, func(a Answer) bool { return a.Serves }); {
+	serving, holders := s.of(false, func(a Answer) bool { return a.Serves }), s.of(false, func(a Answer) bool { return a.HasData })
+	switch missing := s.missing(false); {
 	case leads(true): // a recovery would make a second cluster beside a working one
 		return Role{Action: Start}
 	case leads(false):
@@ -190,9 +195,14 @@ func (s *Survey) RoleInRecovery(survivor uint64, impatient bool) Role {
 	case len(serving) > 0: // it would make a second primary
 		return wait("site %s serves clients, so this one is not recovered. Remove the setting recover-from, and empty this site's "+
 			"volumes to make it the standby", serving[0].Site)
+	case len(holders) > 0: // its promotion would not fence a cluster with another id, and make a second primary
+		return wait("site %s has data, so this one is not recovered. Remove the setting recover-from, and promote that site. "+
+			"If its data is useless, empty its volumes instead", holders[0].Site)
+	case len(missing) > 0: // it may be the primary, however long it is silent
+		return waitForOtherSite(missing)
 	case s.Self.Node != survivor:
 		return wait("node %d has yet to recover the cluster", survivor)
-	case !impatient && len(s.missing(true))+len(s.missing(false)) > 0:
+	case !impatient && len(s.missing(true)) > 0:
 		return wait("it checks whether the cluster works without a recovery")
 	}
 	return Role{Action: Recover}

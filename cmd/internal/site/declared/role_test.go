@@ -94,3 +94,20 @@ func TestTheRoleOfAnEmptyNode(t *testing.T) {
 		}
 	}
 }
+
+func TestASiteIsRecoveredOnlyIfTheOtherIsKnownToBeEmpty(t *testing.T) {
+	for west, want := range map[string]string{
+		"empty empty empty":       "",
+		"":                        "",
+		"primary primary primary": "serves clients",
+		"standby standby standby": "has data",
+		"leaderless silent empty": "has data",
+		"silent silent silent":    "have not answered",
+		"empty empty silent":      "have not answered",
+	} {
+		role := surveyBy("east1", "leaderless silent silent", west).RoleInRecovery(1, true)
+		if (role.Action == Recover) != (want == "") || !strings.Contains(role.Reason, want) {
+			t.Errorf("beside '%s', the role is %+v", west, role)
+		}
+	}
+}

@@ -370,6 +370,15 @@ func TestADescriptionRestoresALostDeploymentOnce(t *testing.T) {
 		d.awaitRefusal("was applied before")
 		restore(func(c *config.Config) { c.RestoreAt = "" })
 		d.wantAll(d.awaitProtection())
+
+		d.change(func(c *config.Config) { c.BackupTo += "-moved" })
+		for _, n := range w.Nodes() {
+			n.Stop()
+		}
+		d.apply(w.Nodes())
+		d.storeBackedUp(d.awaitProtection())
+		restore(func(*config.Config) {})
+		d.awaitRefusal("has newer backups")
 	})
 }
 
