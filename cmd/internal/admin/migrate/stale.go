@@ -98,6 +98,8 @@ func (a *agreement) agreeOn(vhost string, record *agreed.Record, dry bool) (list
 		switch {
 		case a.inUse[vhost]:
 			x.Kept = "applications may use this vhost here"
+		case !exists: // it may have moved here without a migration, and its applications may connect only now and then
+			x.Kept = "RabbitMQ no longer has the vhost"
 		case (o.Kind == agreed.User || o.Kind == agreed.Permission) && a.needed[o.Name]:
 			x.Kept = "this command, or a vhost that is in use here, has that user"
 		case dry:

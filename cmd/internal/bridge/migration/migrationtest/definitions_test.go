@@ -175,3 +175,14 @@ func TestADifferenceAtTheEmptiedBrokerStopsTheFinish(t *testing.T) {
 		}
 	})
 }
+
+func TestAnImportLeavesAVhostThatHasMovedAway(t *testing.T) {
+	simulate(t, func(_ *testing.T, s *scene) {
+		nodetest.Call(s.t, s.there, "PUT", "/api/vhosts/moved", `{}`, 201)
+		nodetest.Call(s.t, s.there, "PUT", "/api/queues/moved/jobs", `{"durable":true}`, 201)
+		s.importAll()
+		s.there.deleteAll([]string{"vhosts/moved"})
+		s.importAll()
+		s.here.want("/api/queues/moved", "jobs", true)
+	})
+}
