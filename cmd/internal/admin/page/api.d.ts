@@ -1180,6 +1180,10 @@ declare namespace api {
     remaining: string[];
     stuck: string[];
     settled: boolean;
+    blockers: string[];
+    not_carried: string[];
+    checking?: boolean;
+    differences: string[];
   }
   interface MigratingQueue {
     name: string;
@@ -1190,6 +1194,14 @@ declare namespace api {
     towards?: string;
     obstacle?: string;
     stranded: number;
+  }
+  interface Agreed {
+    parts: AgreedPart[];
+    migrating?: boolean;
+  }
+  interface AgreedPart {
+    origin: string;
+    entries: number[];
   }
   interface Move {
     to: string;
