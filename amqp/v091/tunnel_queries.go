@@ -51,6 +51,10 @@ type tunnelQueries struct {
 	stopAPI  func()      // belongs to the receiver
 	event    exact.Event // scratch space of the sender
 
+	// waiting has each channel's unanswered query of its stream, and belongs to the sender. After a resume, the query can
+	// arrive before the effect that reopens the stream. If it were dropped, its link would never get another message.
+	waiting map[uint16]streamQuery
+
 	mu      sync.Mutex
 	streams map[uint16]*tunnelStream // nil once the connection has ended
 }
@@ -60,7 +64,13 @@ type tunnelStream struct {
 	start  session.Event
 	reader session.Reader // nil until the first query
 	next   uint64
-	query  *exact.Query // the one that waits for messages, or nil
+}
+
+// streamQuery is the part of a query that reads a stream.
+type streamQuery struct {
+	id, offset   uint64
+	count, bytes uint32
+	waitsAtEnd   bool
 }
 
 // pendingQuery is the notice of a query. permitted says that the user may see the object.
@@ -78,7 +88,7 @@ type apiAnswer struct{ answer exact.Answer }
 
 func (r *receiver) newQueries(s endpoint.Session, state *core.Resumption) *tunnelQueries {
 	x := &tunnelQueries{vhost: r.vhost, look: r.opts.Look, session: s, out: r.out, trace: r.opts.Streamed,
-		streams: map[uint16]*tunnelStream{}}
+		streams: map[uint16]*tunnelStream{}, waiting: map[uint16]streamQuery{}}
 	if w, ok := r.world.(tunnelWorld); ok {
 		x.look = w.Look()
 	}
@@ -96,7 +106,7 @@ func (r *receiver) newQueries(s endpoint.Session, state *core.Resumption) *tunne
 // takeQuery handles a query of a tunnel.
 func (r *receiver) takeQuery(f *wire.Frame) *fault {
 	x, q := r.tunnel.queries, &pendingQuery{bytes: int64(len(f.Payload))}
-	if q.bytes > queryBytesMax || !exact.Decode(f, &q.Query) {
+	if q.bytes > queryBytesMax || !exact.Decode(f, &q.Query) || q.Channel > tunnel.ChannelMax {
 		return refuse(core.CodeSyntaxError, 0, "malformed query of a tunnel")
 	}
 	maySee := func(kind string) bool {
@@ -176,7 +186,7 @@ func (s *sender) tunnelNotice(notice any) {
 		x.callsAPI.Store(false)
 		s.buf = exact.Append(s.buf, &n.answer)
 	case streamChanged:
-		s.buf = x.answerStream(s.buf, uint16(n), nil, &s.traced)
+		s.buf = x.answerStream(s.buf, uint16(n), &s.traced)
 	case *pendingQuery:
 		x.queued.Add(-n.bytes)
 		switch skipped := x.skipped[n.Channel]; {
@@ -186,8 +196,9 @@ func (s *sender) tunnelNotice(notice any) {
 			s.buf = exact.Append(s.buf,
 				&exact.Notice{Of: exact.KindLost, Reason: "a promoted standby lacks messages that a link has read from a stream"})
 			s.exact.unmarked++
-		default:
-			s.buf = x.answerStream(s.buf, n.Channel, &n.Query, &s.traced)
+		default: // the front end has withdrawn any earlier query of the channel
+			x.waiting[n.Channel] = streamQuery{id: n.ID, offset: n.Offset, count: n.Count, bytes: n.Bytes, waitsAtEnd: n.Flag}
+			s.buf = x.answerStream(s.buf, n.Channel, &s.traced)
 		}
 	}
 	s.room()
@@ -218,8 +229,11 @@ func (x *tunnelQueries) lookUp(q *pendingQuery) *exact.Answer {
 
 // changeStream follows a core.EffectReading. Only such an effect, which a permitted consumer causes, lets a query read.
 func (x *tunnelQueries) changeStream(e *session.Event) {
-	x.endStream(e.Channel)
-	if !e.Resent {
+	if e.Resent {
+		x.closeStream(e.Channel)
+		x.out.Notify(streamChanged(e.Channel))
+	} else {
+		x.endStream(e.Channel)
 		delete(x.skipped, e.Channel)
 	}
 	x.mu.Lock()
@@ -229,7 +243,13 @@ func (x *tunnelQueries) changeStream(e *session.Event) {
 	}
 }
 
+// endStream ends a channel's consumer. The event that tells the front end so is also the answer to its query.
 func (x *tunnelQueries) endStream(channel uint16) {
+	delete(x.waiting, channel)
+	x.closeStream(channel)
+}
+
+func (x *tunnelQueries) closeStream(channel uint16) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if stream := x.streams[channel]; stream != nil {
@@ -245,26 +265,23 @@ func (t *tunnelStream) closeReader() {
 	}
 }
 
-// answerStream appends the answer to a channel's query, unless that has to wait. q replaces the query that waits, or is
-// nil. The front end gets an event instead if the consumer has ended.
-func (x *tunnelQueries) answerStream(dst []byte, channel uint16, q *exact.Query, traced *endpoint.Traced) []byte {
+// answerStream appends the answer to a channel's query, unless that has to wait.
+func (x *tunnelQueries) answerStream(dst []byte, channel uint16, traced *endpoint.Traced) []byte {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	t := x.streams[channel]
-	if t != nil && q != nil {
-		t.query = q
-	}
-	if t == nil || t.query == nil {
+	q, asked := x.waiting[channel]
+	if t == nil || !asked {
 		return dst
 	}
-	if t.reader == nil || t.next != t.query.Offset {
+	if t.reader == nil || t.next != q.offset {
 		t.closeReader()
-		t.next = t.query.Offset
+		t.next = q.offset
 		t.start.Number = t.next
 		t.reader = x.session.Read(&t.start)
 	}
-	list, err := t.reader.Next(int(min(max(t.query.Count, 1), streamedMax)))
-	if errors.Is(err, message.ErrStreamOver) {
+	list, err := t.reader.Next(int(min(max(q.count, 1), streamedMax)))
+	if errors.Is(err, message.ErrStreamOver) { // the effect that ends the consumer will follow
 		return dst
 	}
 	if err == nil && len(list) == 0 {
@@ -272,13 +289,13 @@ func (x *tunnelQueries) answerStream(dst []byte, channel uint16, q *exact.Query,
 		if !atEnd {
 			x.out.Notify(streamChanged(channel))
 		}
-		if !atEnd || t.query.Flag {
+		if !atEnd || q.waitsAtEnd {
 			return dst
 		}
 	}
-	a := &exact.Answer{ID: t.query.ID}
-	room := int64(cmp.Or(t.query.Bytes, math.MaxUint32))
-	t.query = nil
+	a := &exact.Answer{ID: q.id}
+	room := int64(cmp.Or(q.bytes, math.MaxUint32))
+	delete(x.waiting, channel)
 	for i := 0; i < len(list) && err == nil; i++ {
 		if room <= 0 {
 			t.closeReader() // it has passed the messages that are left out
