@@ -33,6 +33,9 @@ const exactLease = 30_000
 
 func (s *session) exact() bool { return s.transcript != nil }
 
+// tunnelsLink reports whether the channel is that of a receiving link of AMQP 1.0 in a sidecar.
+func (h *channel) tunnelsLink() bool { return h.session.leased() && h.Granted > 0 }
+
 // parks reports whether the session is a named one whose client reopens its channels after a reconnect.
 func (s *session) parks() bool { return s.named() && !isExactKey(s.Key) }
 

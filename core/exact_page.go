@@ -80,7 +80,7 @@ func (c *rowCoder) storedEffect(e *Effect, contents *uint64) {
 	hasExtra := extra != nil
 	hasStatus := e.Status != nil
 	c.u8((*uint8)(&e.Kind))
-	c.booleans(&e.Redelivered, &e.NoAck, &e.Windowed, &e.Grouped, &e.Active, &hasExtra, &hasStatus)
+	c.booleans(&e.Redelivered, &e.NoAck, &e.Windowed, &e.Grouped, &e.Active, &hasExtra, &hasStatus, &e.Resent)
 	c.u16(&e.Channel)
 	c.u64(&e.Tag)
 	c.u64(&e.Number)

@@ -227,6 +227,8 @@ func transcribed(e *Effect) bool {
 		return false
 	case EffectReply:
 		return e.Command != entry.KindEnd && e.Command != entry.KindDrain && e.Command != entry.KindBarrier
+	case EffectDelivered:
+		return true
 	}
 	return !e.Resent
 }

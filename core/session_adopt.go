@@ -235,7 +235,7 @@ func (m *Machine) resendOne(c *consumer, tag uint64) {
 		e.Name = c.Tag
 		e.Tag = tag
 		e.Windowed = c.windowed()
-		e.Resent = !h.session.exact() // AMQP 0-9-1 has no use for it, and a transcript does not store it
+		e.Resent = !h.session.exact() || h.tunnelsLink() // AMQP 0-9-1 has no use for it, and older levels do not store it
 		m.describeTo(e, c, &r.Ref)
 		if h.session.exact() {
 			m.weighDelivery(h.session.transcript, e)

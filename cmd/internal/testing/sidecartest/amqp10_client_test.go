@@ -198,6 +198,9 @@ func (c *peer10) hearTransfer(s *session10, list, payload []byte) {
 	if l == nil {
 		return
 	}
+	if x.Resume {
+		c.note(l.name, "resume")
+	}
 	if x.DeliveryID.Set {
 		l.partialID = x.DeliveryID.Value
 	}
