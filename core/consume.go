@@ -187,7 +187,7 @@ func (m *Machine) validateConsume(h *channel, x *entry.Consume) (q *queue, claim
 	if taken || (m.alone(q, x) && shared) {
 		return nil, nil, CodeAccessRefused, q.vhost.named("queue", q.Name) + " in exclusive use"
 	}
-	if code, text = q.checkSharing(x, others); code != CodeOK {
+	if code, text = m.checkSharing(h, q, x, others); code != CodeOK {
 		return nil, nil, code, text
 	}
 	if code, text = m.checkConsumers(h); code == CodeOK && claim == nil {

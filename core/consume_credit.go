@@ -42,13 +42,24 @@ func (m *Machine) applyCredit(x *entry.Credit) {
 	}
 	m.serve() // the reply must follow the deliveries that the credit allows
 	left, none := h.waiting()
-	if x.Drain && none {
+	if x.Drain && none && !m.awaitsSidecar(h) {
 		h.Given = max(h.Given, x.Count)
 	}
 	if e := m.reply(h, entry.KindCredit, false); e != nil {
 		e.Messages = left
 		h.tellCredit(e)
 	}
+}
+
+// awaitsSidecar reports whether messages may wait behind their groups only until a sidecar acknowledges the deliveries of
+// a presettled link. A drain that ended now would leave them in the queue.
+func (m *Machine) awaitsSidecar(h *channel) bool {
+	for _, c := range h.consumers {
+		if c.queue.grouped() && c.InFlight > c.Owed && c.queue.ready.len() > 0 && m.presettled(h, c.Arguments) {
+			return true
+		}
+	}
+	return false
 }
 
 func (h *channel) tellCredit(e *Effect) {

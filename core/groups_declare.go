@@ -115,10 +115,23 @@ func (v *vhost) countGroupSource(source string, n int) {
 
 // checkSharing refuses a consumer that would share a queue's message groups with others, if one of them
 // sends no acknowledgements. The queue could not tell when that one has finished with a message.
-func (q *queue) checkSharing(x *entry.Consume, others int) (Code, string) {
-	if !q.grouped() || others == 0 || q.set.singleActive || (!x.NoAck && !q.consumers.oldest().NoAck) {
+func (m *Machine) checkSharing(h *channel, q *queue, x *entry.Consume, others int) (Code, string) {
+	if !q.grouped() || others == 0 || q.set.singleActive {
+		return CodeOK, ""
+	}
+	if c := q.consumers.oldest(); !x.NoAck && !c.NoAck && !m.presettled(h, x.Arguments) && !m.presettled(c.channel, c.Arguments) {
 		return CodeOK, ""
 	}
 	return CodePreconditionFailed, q.vhost.named("queue", q.Name) +
 		" has message groups, so a consumer without acknowledgements must be its only one: use manual acknowledgements"
+}
+
+// presettled reports whether a consumer's acknowledgements come from a sidecar, and so do not mean that its client has finished.
+func (m *Machine) presettled(h *channel, arguments []byte) bool {
+	if !h.tunnelsLink() {
+		return false
+	}
+	m.steps += len(arguments)
+	value, _ := argumentInteger(arguments, ArgumentPresettled)
+	return value == 1
 }

@@ -346,6 +346,9 @@ func checkDeadKey(value any, t message.Table) string {
 const (
 	argumentPriority = "x-priority"
 	argumentTimeout  = "x-consumer-timeout"
+
+	// ArgumentPresettled is 1 for a link whose client settles nothing. Its sidecar acknowledges each delivery that it has sent.
+	ArgumentPresettled = "x-presettled"
 )
 
 // checkConsumer validates the arguments of a new consumer.

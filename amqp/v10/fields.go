@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
@@ -199,6 +200,9 @@ func (r *receiver) readSource(l *inLink, source *wire.Source) *fault {
 	l.acknowledges = l.presettled && (l.sizeMax > 0 || r.remote) && !at.management && !l.browses && q.Stream == nil
 	if l.acknowledges {
 		l.liftTimeout()
+	}
+	if l.acknowledges && l.sizeMax == 0 { // a direct connection would consume without acknowledgements
+		l.asks = append(l.asks, message.Field{Key: core.ArgumentPresettled, Value: int64(1)})
 	}
 	l.expire(n)
 	return f
