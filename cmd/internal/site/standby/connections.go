@@ -37,6 +37,7 @@ func countConnections(r *groups.Replica, q countRequest) (counts api.PlanConnect
 				case !x.Attached || !isClient(x.Connection):
 				case !x.NamedExact && !strings.HasPrefix(x.Key, entry.ExactPrefix):
 					noticing[x.Connection] = true
+				case x.NamedExact && strings.Contains(x.Key, "\u00a0"): // a kept link, because no client's name has that character
 				case reach.Includes(x.Reached, q.Standby):
 					counts.Exact++
 				case x.Reached == "":
