@@ -24,7 +24,7 @@ func (x *nodes) suggested(w wish, present *node, address string) *node {
 	defer x.mu.Unlock()
 	at := slices.IndexFunc(x.all, func(n *node) bool {
 		_, refuses := n.refusing[w.vhost]
-		return n.name == address && n != present && n.greeted && x.suits(w, n) && !refuses && !n.slow
+		return n.name == address && n != present && n.greeted && x.suits(w, n) && !refuses && !n.slow && !n.hasStalled()
 	})
 	if at < 0 {
 		return nil

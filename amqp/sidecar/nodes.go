@@ -25,6 +25,8 @@ const (
 	learnedNodes = 64
 	// withdrawnWait is how long an address that does not answer is kept after its last announcement.
 	withdrawnWait = 24 * time.Hour
+	// stallMemory is how long a node is the last choice after a stall. It outlasts the stalls at several other nodes.
+	stallMemory = 10 * time.Minute
 )
 
 var (
@@ -46,6 +48,7 @@ type node struct {
 	silences  int           // timeouts since the node was last up
 	delay     time.Duration // from the dial to the last greeting
 	announced time.Time
+	stalledAt time.Time // see noteStall
 
 	greeted    bool // deployment is valid
 	greetedAt  time.Time
@@ -59,6 +62,19 @@ type node struct {
 	asking   bool // one connection may log in although the node is unavailable
 	askAt    time.Time
 	refusing map[string]time.Time // by vhost: when the next connection may try
+}
+
+func (n *node) hasStalled() bool { return time.Since(n.stalledAt) < stallMemory }
+
+// rank is lowest for the best node: one without a stall, then one that is not slow, then a configured one.
+func (n *node) rank() (rank int) {
+	for _, drawback := range []bool{n.hasStalled(), n.slow, !n.configured} {
+		rank *= 2
+		if drawback {
+			rank++
+		}
+	}
+	return rank
 }
 
 // nodes finds a node that serves. Connections share its findings, so that a thousand of them do not each
@@ -130,22 +146,19 @@ func (x *nodes) suits(w wish, n *node) bool {
 	return n.up && (!n.greeted || x.fits(w, n, n.deployment))
 }
 
-// best returns a random node without a known problem, preferably one that is not slow, and then a configured one.
+// best returns a random node of the lowest rank among those without a known problem.
 func (x *nodes) best(w wish) (best *node) {
-	type class struct{ slow, configured bool }
-	for _, wanted := range []class{{false, true}, {false, false}, {true, true}, {true, false}} {
-		count := 0
-		for _, n := range x.all {
-			if _, refuses := n.refusing[w.vhost]; refuses || (class{n.slow, n.configured}) != wanted || !x.suits(w, n) {
-				continue
-			}
-			count++
-			if rand.IntN(count) == 0 {
-				best = n
-			}
+	count := 0
+	for _, n := range x.all {
+		if _, refuses := n.refusing[w.vhost]; refuses || !x.suits(w, n) || (best != nil && n.rank() > best.rank()) {
+			continue
 		}
-		if best != nil {
-			break
+		if best != nil && n.rank() < best.rank() {
+			count = 0
+		}
+		count++
+		if rand.IntN(count) == 0 {
+			best = n
 		}
 	}
 	return best
@@ -210,6 +223,20 @@ func (x *nodes) suspect(n *node, problem error, since time.Time) {
 		x.failed(n, problem)
 	}
 }
+
+// noteStall records that data has stopped on a link to a node. With a wrong MTU the node still passes every probe and
+// handshake, so the connection would otherwise resume there, and stall again, forever.
+func (x *nodes) noteStall(n *node) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if now := time.Now(); now.Sub(n.stalledAt) >= time.Second { // many connections notice one stall
+		n.stalledAt = now
+		n.probeAt = now.Add(retryPause) // after a silence, the first node that passes a probe is chosen
+	}
+}
+
+// forgetStall reverses noteStall, when the stall has turned out to be a pause or an outage.
+func (x *nodes) forgetStall(n *node) { x.update(func() { n.stalledAt = time.Time{} }) }
 
 // worthATry returns the refusing node whose next try is most overdue, and schedules the try after that.
 func (x *nodes) worthATry(w wish, logsIn bool) (due *node) {

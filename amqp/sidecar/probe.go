@@ -95,6 +95,7 @@ func (x *nodes) probe(ctx context.Context, n *node, timeout time.Duration) error
 	}
 	if err != nil {
 		if ctx.Err() == nil && timeout != longProbeTimeout { // its failure is old news
+			x.forgetStall(n)
 			x.suspect(n, err, began)
 		}
 		return err

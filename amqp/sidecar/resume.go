@@ -76,6 +76,7 @@ func (c *conn) serveLink(l *link) (second *opening, err error) {
 // answers again. The first stays open, because its node would take a close for the sidecar's death.
 func (c *conn) suspect(l *link, silence error) (*opening, error) {
 	since := time.Now().Add(-c.linkTimeout)
+	c.s.nodes.noteStall(l.node)
 	c.s.nodes.suspect(l.node, silence, since)
 	c.interrupt(l.node, silence, since)
 	ctx, answered := context.WithCancel(c.ctx)
@@ -94,6 +95,7 @@ func (c *conn) suspect(l *link, silence error) (*opening, error) {
 	o, err := c.reconnect(ctx, since)
 	if err != nil && ctx.Err() != nil {
 		<-stopped
+		c.s.nodes.forgetStall(l.node)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.endOutage()
@@ -116,10 +118,15 @@ func (c *conn) leave(l *link, err error) error {
 	c.s.processes.leave(l)
 	idle := !l.sending
 	broken := l.broken
+	// A node that gets no input keeps sending, and then hangs up because it has missed the heartbeats.
+	stalled := !closedByNode && c.ctx.Err() == nil && l.sent > c.mark.Read && time.Since(c.progressed) >= time.Second
 	if !closedByNode { // otherwise the node's last mark has said how much it has applied
 		c.hello.Sent = max(c.hello.Sent, l.sent)
 	}
 	c.mu.Unlock()
+	if stalled {
+		c.s.nodes.noteStall(l.node)
+	}
 	if closedByNode && idle {
 		_ = l.put(closeOk()) // without it, the session ends a few seconds later
 	}
