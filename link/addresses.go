@@ -62,6 +62,7 @@ func (l *Link) readdress(ctx context.Context) (context.Context, context.CancelFu
 func (v *view) forgetAddresses() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	clear(v.paths)
 	for _, g := range v.groups {
 		g.prover = 0
 		clear(g.byAddress)

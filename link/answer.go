@@ -6,10 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"net/http/httptrace"
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/link/internal/duplex"
 	"github.com/understudy-mq/understudy/link/wire"
 )
@@ -23,6 +26,10 @@ type answer struct {
 
 	reportsArrivals bool        // the primary understands duplex.Ack.Receiving
 	arrived         atomic.Bool // bytes have arrived since the last acknowledgement
+
+	conn    net.Conn
+	bytes   atomic.Int64 // read since the last call of flows
+	packets uint32       // the connection's count at that call
 
 	in     *bufio.Reader
 	wait   time.Duration // the requested duration of the long poll
@@ -49,7 +56,8 @@ func (c *client) read(ctx context.Context, address string, upgrade bool, q wire.
 		header.Set("Connection", "Upgrade")
 		header.Set("Upgrade", duplex.Protocol)
 	}
-	r, err := c.post(ctx, address, wire.PathRead, q, header)
+	trace := &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { a.conn = got.Conn }}
+	r, err := c.post(httptrace.WithClientTrace(ctx, trace), address, wire.PathRead, q, header)
 	if err == nil {
 		err = a.open(r)
 	}
@@ -90,9 +98,24 @@ func (r arriving) Read(b []byte) (int, error) {
 	n, err := r.body.Read(b)
 	if n > 0 {
 		r.answer.arrived.Store(true)
+		r.answer.bytes.Add(int64(n))
 		r.answer.allowPause(r.answer.pause)
 	}
 	return n, err
+}
+
+// flows reports whether more than a stream's signs of life has arrived since the last call. Packets that wait for a lost
+// one count too. Behind a deep buffer they wait for seconds, and the primary would count a busy standby as lost.
+func (a *answer) flows() bool {
+	const largePacketBytes = 1000
+	bytes, before := a.bytes.Swap(0), a.packets
+	a.packets = platform.PacketsReceived(a.conn)
+	if bytes == 0 && a.packets != before {
+		a.arrived.Store(true)
+		a.timer.Reset(answerTimeout)
+		return true
+	}
+	return bytes >= largePacketBytes
 }
 
 // allowPause ends the answer if no data arrives for a time.

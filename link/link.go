@@ -343,6 +343,7 @@ func (l *Link) toProve(i int, positions []wire.Position) (groups []uint64) {
 func (l *Link) recordProgress(i int, asked time.Time, a *wire.BeatAnswer) {
 	v := l.shared.view
 	v.avoid(i, a.Avoided)
+	v.answered(i, asked)
 	for _, g := range a.Groups {
 		f := l.follower(g.Group)
 		if f == nil {

@@ -94,6 +94,9 @@ func (f *follower) acknowledge(ctx context.Context, a *answer, received *atomic.
 		}
 		if now.Sub(checkedAt) >= idlePause {
 			checkedAt, level = now, f.shared.level()
+			if f.shared.view.congested(a.address, a.flows()) {
+				a.timer.Reset(answerTimeout)
+			}
 			_, nearer := f.nearer(a.address)
 			if _, better := f.shared.view.better(f.group, a.address, at); better || nearer || !f.leads(s) {
 				return errStreamDone

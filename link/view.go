@@ -26,8 +26,15 @@ type view struct {
 	mu      sync.Mutex
 	groups  map[uint64]*groupView
 	avoided map[int]bool // by address: the node's last answer said that it is slow
+	paths   map[int]path // by address
 	now     func() time.Time
 	began   time.Time
+}
+
+// path is what a node knows about the queue on the way from a node of the primary.
+type path struct {
+	beat   time.Time // when the last answered heartbeat was sent
+	flowed time.Time // when any stream last received entries
 }
 
 type groupView struct {
@@ -46,7 +53,7 @@ type groupView struct {
 }
 
 func newView(now func() time.Time) *view {
-	return &view{groups: map[uint64]*groupView{}, avoided: map[int]bool{}, now: now, began: now()}
+	return &view{groups: map[uint64]*groupView{}, avoided: map[int]bool{}, paths: map[int]path{}, now: now, began: now()}
 }
 
 func (v *view) group(id uint64) *groupView {
@@ -135,6 +142,27 @@ func (v *view) avoid(i int, avoided bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.avoided[i] = avoided
+}
+
+// answered records that the node at address i has answered a heartbeat that was sent at asked.
+func (v *view) answered(i int, asked time.Time) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.paths[i] = path{beat: asked, flowed: v.paths[i].flowed}
+}
+
+// congested records whether a stream from the node at address i receives entries, and reports whether a silent stream
+// may only be waiting behind them. A new connection would wait in the same queue. The heartbeats must be late too, or a
+// stream whose connection is broken would be kept for as long as another group has traffic.
+func (v *view) congested(i int, flows bool) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	p, now := v.paths[i], v.now()
+	if flows {
+		p.flowed = now
+		v.paths[i] = p
+	}
+	return now.Sub(p.flowed) < receivingInterval && now.Sub(p.beat) >= beatTimeout
 }
 
 // nearer returns the address of the most advanced node that answers and has a replica, if the node

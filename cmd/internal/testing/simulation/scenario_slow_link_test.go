@@ -82,6 +82,33 @@ func TestConfirmsWaitForAStandbyThatBurstsHaveLeftFarBehind(t *testing.T) {
 	}
 }
 
+// Each group's burst fills the link's queue for several seconds, in which the other groups' streams are silent.
+func TestConfirmsWaitForAStandbyBehindADeepBuffer(t *testing.T) {
+	runCases(t, waysToDegrade, func(w *World, start func(linkedSites)) {
+		p := addLinkedSites(w, 1, 1, 2)
+		start(p)
+		primary, standby := p.primary.contact(), p.standby.contact()
+		var clients []scriptedClient
+		for _, vhost := range p.primary.vhostPerGroup() {
+			c := primary.openClient(vhost)
+			c.declare("classic", "work")
+			clients = append(clients, c)
+		}
+		p.awaitCaughtUp()
+		interruptions := standby.timesLogged("replication is interrupted")
+		w.Network.LimitBandwidth(primary.Name, standby.Name, 48<<10)
+		for _, c := range clients {
+			c.burst(1, 500_000)
+		}
+		clients[0].store("work", "a job")
+		if got := standby.timesLogged("replication is interrupted") - interruptions; got > 0 {
+			w.Errorf("the standby has given up %d reads", got)
+		}
+		p.cutLink()
+		standby.awaitWorkCount(2)
+	})
+}
+
 // On a narrow link, the entry that the standby cannot store keeps arriving.
 func TestConfirmsStopWaitingForAStandbyThatAnswersAndStoresNothing(t *testing.T) {
 	const hang = 20 * time.Second
