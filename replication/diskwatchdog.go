@@ -10,12 +10,12 @@ import (
 // server is gone. Raft's heartbeats do not wait for the disk, so such a leader looks healthy
 // although it can apply nothing and serve nobody. The node therefore times its log's appends.
 
-// diskWatchdog measures how long one append has been waiting for the disk. Appends complete in
-// order.
+// diskWatchdog measures how long appends have been waiting without any of them completing. An append's own wait would
+// include the sync before it, so a disk would count as hanging at half the limit.
 type diskWatchdog struct {
 	asked, answered atomic.Uint64 // appends started and completed, of all groups
-	awaited         uint64        // the append that is being timed
-	ticks           atomic.Uint64 // ticks for which the timed append has been waiting
+	awaited         uint64        // the oldest unfinished append at the last tick; a finished one if there was none
+	ticks           atomic.Uint64 // ticks for which it has been the oldest
 	fullTicks       atomic.Uint64 // how long the disk has been full
 	slowUntil       atomic.Int64  // a time of the node's monotonic clock; see slowFor
 }
@@ -33,15 +33,15 @@ func (p *diskWatchdog) beat(full bool) (ticks uint64) {
 	} else {
 		p.fullTicks.Store(0)
 	}
-	if full || p.answered.Load() >= p.awaited {
-		p.awaited = p.asked.Load()
+	if answered := p.answered.Load(); full || answered >= p.awaited {
+		p.awaited = min(answered+1, p.asked.Load())
 		p.ticks.Store(0)
 		return 0
 	}
 	return p.ticks.Add(1)
 }
 
-// DiskWait returns how long an append to the log has been waiting for the disk, in whole ticks. It
+// DiskWait returns how long the disk has completed none of the log's waiting appends, in whole ticks. It
 // returns 0 while the disk is full.
 func (n *Node) DiskWait() time.Duration {
 	return time.Duration(n.diskWatchdog.ticks.Load()) * n.opts.TickInterval
@@ -86,8 +86,12 @@ func (g *Group) tickDisk() {
 	if waited < t || (g.commit <= g.last.index && !g.rebuilding && !stranded) {
 		return
 	}
-	if g.lead != nil {
-		g.giveWay()
+	if l := g.lead; l != nil {
+		// Equally slow followers can be one sync ahead. Their votes would be as slow, and leave the group without a leader.
+		othersSlow := full == 0 && l.slowAt != 0 && g.ticks-l.slowAt < 4*t
+		if !othersSlow || waited >= 4*t {
+			g.giveWay()
+		}
 	} else if waited >= 2*t && g.me.incarnation != 0 {
 		g.unregister(fmt.Sprintf("the node's disk %s for %v", cause, 2*g.env.electionTime()), ErrUnregistered)
 		g.askRegistration()
@@ -99,7 +103,7 @@ func (g *Group) tickDisk() {
 // then has no leader until they respond. A standby has no clients to release, and needs its leaders to grant leases.
 func (g *Group) tickCommit() {
 	l := g.lead
-	if g.standby || g.commit != l.commit || g.logEnd().index <= g.commit {
+	if g.commit != l.commit || g.logEnd().index <= g.commit {
 		l.commit = g.commit
 		l.waitedAt = 0
 		return
@@ -108,7 +112,10 @@ func (g *Group) tickCommit() {
 		l.waitedAt = g.ticks
 	}
 	waited := time.Duration(g.ticks-l.waitedAt) * g.env.opts.TickInterval
-	if waited >= uncommittedFor && g.someDisksHang() {
+	if waited >= g.env.electionTime()/2 {
+		l.slowAt = g.ticks
+	}
+	if !g.standby && waited >= uncommittedFor && g.someDisksHang() {
 		g.logger.Error("giving up leadership: nothing is committed, because the disks of other voters do not respond", "for", waited)
 		g.enterTerm(g.term + 1)
 	}

@@ -60,6 +60,7 @@ type leadership struct {
 
 	commit   uint64 // the commit index at the last tick
 	waitedAt uint64 // the tick since which entries have waited at that commit index; 0 if none waits
+	slowAt   uint64 // the last tick at which that wait had lasted half an election timeout; 0 if there was none
 }
 
 // intake tracks the batch that the leader expects next from one incarnation of a node. A new

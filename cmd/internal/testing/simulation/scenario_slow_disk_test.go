@@ -157,6 +157,33 @@ func TestNodesOnOneSlowDiskStayReadyAndKeepTheirLeaderships(t *testing.T) {
 	})
 }
 
+func TestAStandbyWithEquallySlowDisksKeepsItsLeadersAndProtects(t *testing.T) {
+	const sync = 2500 * time.Millisecond
+	Run(t, 1, func(w *World) {
+		p := addLinkedSites(w, 1, 3, 1).withMemoryStore().start().protect()
+		stopBalancing(w)
+		client := p.primary.contact().openClient("")
+		client.declare("classic", "work")
+		time.Sleep(balancingTime)
+		_, before := p.standby.contact().leadersAndTerms()
+		leader := p.standby.awaitLeaderOf(1)
+		p.standby.delayLogSyncs(sync - 200*time.Millisecond)
+		(&Site{Nodes: []*Node{leader}}).delayLogSyncs(sync) // the followers drift ahead
+		for range 4 {
+			w.wantWithin("a confirm", client.confirmTime("work"), 2*sync+time.Second)
+		}
+		p.standby.delayLogSyncs(0)
+		if _, after := p.standby.contact().leadersAndTerms(); !slices.Equal(before, after) {
+			w.Errorf("the terms have changed from %v to %v", before, after)
+		}
+		for _, n := range w.Nodes() {
+			if n.timesLogged("the disk does not respond")+n.timesLogged("replication is degraded") > 0 {
+				w.Errorf("%s has taken a slow disk for a hanging one", n.Name)
+			}
+		}
+	})
+}
+
 func TestANodeWhoseDiskBarelyRespondsNamesTheDisk(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		s := startSiteOfGroups(w, 3, 1)
