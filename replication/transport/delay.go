@@ -65,6 +65,12 @@ func (r *roundTrips) add(took time.Duration) (late bool) {
 	return late
 }
 
+func (r *roundTrips) distance() time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.shortest
+}
+
 func (r *roundTrips) lossy() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -100,6 +106,7 @@ func (p *pipe) notePong(flags uint64) {
 	sent := flags >> pingFlagBits
 	if sent != 0 && p.trips.add(time.Duration(p.t.stamp()>>pingFlagBits-sent)*time.Millisecond) {
 		p.t.lastLate.Store(new(time.Now()))
+		p.noteLate()
 	}
 }
 

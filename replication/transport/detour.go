@@ -73,9 +73,10 @@ func (p *pipe) beginDetours(ctx context.Context) (end func()) {
 
 func (p *pipe) runDetours(ctx context.Context) {
 	pause := firstDetourPause
-	for turn := p.t.opts.Self + p.to; task.Sleep(ctx, pause); turn++ {
+	for turn := p.t.opts.Self + p.to; ctx.Err() == nil && (p.peer.avoidsDirect.Load() || task.Sleep(ctx, pause)); turn++ {
 		ids := p.t.forwarders(p.to)
 		if len(ids) == 0 {
+			p.peer.allowDirect()
 			continue
 		}
 		via := ids[turn%uint64(len(ids))]
@@ -86,6 +87,7 @@ func (p *pipe) runDetours(ctx context.Context) {
 		} else {
 			pause = min(2*pause, lastDetourPause)
 		}
+		p.peer.allowDirect()
 		p.t.opts.Logger.Debug("no detour to a peer", "peer", p.to, "via", via, "error", err)
 	}
 }

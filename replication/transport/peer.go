@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -25,6 +26,8 @@ type peer struct {
 	bulk   *pipe
 	urgent *pipe
 	stuckness
+
+	comparing, avoidsDirect atomic.Bool // see lossy.go
 
 	mu      sync.Mutex
 	address string
@@ -155,10 +158,15 @@ func (p *pipe) awaitDirect(ctx context.Context) (net.Conn, *frameReader) {
 	endDetours := p.beginDetours(ctx)
 	defer endDetours()
 	for wait := backoffMin; ; wait = min(2*wait, backoffMax) {
+		p.awaitAllowed(ctx)
 		conn, fr, err := p.dial(ctx, 0)
 		p.mu.Lock()
 		p.dialed = err
 		p.mu.Unlock()
+		if err == nil && p.peer.avoidsDirect.Load() { // the avoidance has begun during the dial
+			_ = conn.Close()
+			continue
+		}
 		if err == nil || ctx.Err() != nil {
 			return conn, fr
 		}

@@ -227,7 +227,7 @@ func partitions(f *Facts) []api.Problem {
 	p := api.Problem{
 		ID: api.ProblemPartition, Severity: api.Warning, Nodes: nodes, What: "Network partition between " + list(nodes),
 		Why:    strings.Join(pairs, " ") + " Other nodes reach them.",
-		Remedy: "Check the firewalls and routes between the peer ports of these nodes.",
+		Remedy: "Check the firewalls, the routes and the packet loss between the peer ports of these nodes.",
 	}
 	if f.anyStuck() {
 		p.Remedy = stuckRemedy

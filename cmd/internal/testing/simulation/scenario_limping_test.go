@@ -58,6 +58,38 @@ func TestHealthyNodesServeBesideOneThatGetsOnlySmallPackets(t *testing.T) {
 	})
 }
 
+func TestTwoNodesAvoidALossyLinkBetweenThemWhileAThirdCanRelay(t *testing.T) {
+	runCases(t, map[string]bool{"the link is repaired": true, "the third node is lost": false}, func(w *World, repaired bool) {
+		s := startSiteOfGroups(w, 3, 1)
+		time.Sleep(5 * time.Second)
+		stopBalancing(w)
+		a, b, third := s.Nodes[0], s.Nodes[1], s.Nodes[2]
+		makeLeader(a, 0)
+		makeLeader(b, 1)
+		repair := inTurn(w.Network.LosePackets(a.Name, b.Name, 0.2, 1), w.Network.LosePackets(b.Name, a.Name, 0.2, 2))
+		defer repair()
+		time.Sleep(slowDiskBound)
+		client := a.openClient("")
+		client.declare("classic", "work")
+		for range 20 {
+			w.wantWithin("a confirm", client.confirmTime("work"), 100*time.Millisecond)
+			w.Must("ask the nodes", errors.Join(
+				a.shows("/health/ready", true), b.shows("/health/ready", true),
+				third.shows("/api/problems", true, memberName(a)+" and "+memberName(b)+" cannot reach each other"),
+			))
+			time.Sleep(2 * time.Second)
+		}
+		if repaired {
+			repair()
+			w.Check(Healthy)
+			return
+		}
+		defer w.Network.Partition([]string{third.Name}, peersOf(third))()
+		time.Sleep(10 * time.Second)
+		w.Await("the two nodes serve", a.admitsClient)
+	})
+}
+
 func TestALeaderWithAWrongMTUReleasesItsClientsSoon(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		leader := startSiteOfGroups(w, 3, 1).awaitLeaderOf(1)
