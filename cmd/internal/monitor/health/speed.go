@@ -50,7 +50,7 @@ func slowParts(f *Facts) (found []api.Problem) {
 			Remedy: "Check the host's network for lost packets, bandwidth limits and other traffic.",
 		})
 	}
-	if part := f.DiskSpeed.Standby; part.Slow {
+	if part := f.DiskSpeed.Standby; part.Slow && part.Millis > 0 {
 		found = append(found, api.Problem{
 			ID: api.ProblemStandbySlow, Severity: api.Warning, What: "The standby slows down the confirms",
 			Why:    fmt.Sprintf("Confirms have waited long for it for at least 15 seconds, and now wait for %v.", part.Wait()),

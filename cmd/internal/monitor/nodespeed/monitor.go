@@ -143,6 +143,9 @@ func (m *Monitor) step() {
 	delays.Network = sample{wait: delays.Network}.without(max(delays.Scheduling, m.lastLateness)).wait
 	m.lastLateness = delays.Scheduling
 	m.export(delays, s, held)
+	if delays.Lossy { // the standby's positions cross this site's own network too, so the wait would blame a healthy standby
+		held = sample{}
+	}
 
 	m.mu.Lock()
 	m.disk.step(s, peers)

@@ -32,7 +32,7 @@ type testNode struct {
 	down   atomic.Bool  // the node is not ready
 	probes atomic.Int64
 
-	late, network         atomic.Int64 // the time.Duration of the other delays
+	late, network, held   atomic.Int64 // the time.Duration of the other delays
 	bytesPerStep, traffic atomic.Uint64
 	lossy                 atomic.Bool
 	computes              atomic.Bool // the process uses all its processors
@@ -54,6 +54,7 @@ func withCluster(t *testing.T, size int, test func(*testing.T, cluster)) {
 				Waited: func() time.Duration { return 0 },
 				Peers:  func() []Peer { return c.peersOf(n) },
 				Delays: n.delays, ProcessorTime: n.processorTime,
+				StandbyWait: func() (time.Duration, bool) { return time.Duration(n.held.Load()), n.held.Load() > 0 },
 			})
 			c[i] = n
 		}

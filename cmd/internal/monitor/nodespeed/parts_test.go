@@ -137,3 +137,16 @@ func TestAStandbyThatStallsInEveryOtherSecondIsSlow(t *testing.T) {
 		t.Errorf("the standby's state is %+v", part)
 	}
 }
+
+func TestTheStandbyIsNotBlamedForLossWithinThePrimary(t *testing.T) {
+	withCluster(t, 3, func(t *testing.T, c cluster) {
+		c[0].held.Store(int64(slow))
+		for _, lossy := range []bool{true, false} {
+			c[0].lossy.Store(lossy)
+			time.Sleep(noticeTime)
+			if part := c[0].Report().Standby; part.Slow == lossy {
+				t.Errorf("with a lossy network (%t), the standby's state is %+v", lossy, part)
+			}
+		}
+	})
+}
