@@ -16,6 +16,7 @@ type Verdict struct {
 	history  *api.HistoryReach // Facts.History
 	capacity *api.Capacity     // Facts.Capacity
 	accounts map[string]Account
+	current  bool // see Report.Current
 
 	Fitness Fitness
 
@@ -57,6 +58,7 @@ func Assess(f *Facts) Verdict {
 	v.Site = f.Site
 	v.sites = f.Link.Sites
 	v.accounts = f.ownAccounts()
+	v.current = f.Standby && f.Link.standbyState().State == api.ReplicationOK
 	v.Fitness = f.fitness()
 	v.certificateExpired = f.certificateExpired()
 	v.addHistory(f)

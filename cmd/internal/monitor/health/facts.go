@@ -302,4 +302,6 @@ type Report struct {
 	CertificateExpired bool `json:"certificate_expired,omitempty"`
 	// Standbys has the accounts that the sender had at its last assessment.
 	Standbys map[string]Account `json:"standbys,omitempty"`
+	// Current is set if the sender belongs to a standby, reaches the primary and has no lag.
+	Current bool `json:"current,omitempty"`
 }

@@ -50,5 +50,6 @@ func (v *Verdict) Extend(r *Report) {
 	r.Capacity = v.capacity
 	r.Sites = v.sites
 	r.Standbys = v.accounts
+	r.Current = v.current
 	r.CertificateExpired = v.certificateExpired
 }

@@ -83,6 +83,10 @@ func (p *protection) atStandby(f *Facts) {
 	l := &f.Link
 	p.Standby = l.Cluster
 	p.Site = f.Site
+	if peer := f.currentPeer(); peer != "" { // this node's last contact says nothing about the site's lag
+		p.gap("This node does not reach the primary, so ask one that does (%s)", peer)
+		return
+	}
 	account := Account{Readiness: f.fitness().Readiness, CompleteAge: l.completeAge()}
 	if !p.accept(f, account) {
 		return

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
@@ -24,6 +25,22 @@ func (l *Link) connected() bool {
 	return slices.ContainsFunc(l.Sources, func(s Source) bool {
 		return !s.Refused && s.ContactAge != nil && duration(*s.ContactAge) <= disconnectedAfter
 	})
+}
+
+// currentPeer returns another node of this standby that keeps up with the primary while this one cannot reach it, or "".
+// The report must be clearly newer than the loss of contact, or a dead primary would seem to be a fault of this node.
+func (f *Facts) currentPeer() string {
+	if !f.Standby || f.Link.standbyState().State != api.ReplicationDisconnected {
+		return ""
+	}
+	age := f.Link.contactAge()
+	for _, m := range f.answering() {
+		newer := age == nil || duration(*age) > disconnectedAfter+duration(m.Report.Age)+m.Silence+time.Second
+		if m.Report.Current && newer {
+			return api.NodeName(m.ID)
+		}
+	}
+	return ""
 }
 
 // refusing returns a node of the primary that refuses this standby, or nil.
@@ -120,6 +137,12 @@ func standbySide(f *Facts) (found []api.Problem) {
 	switch s := l.standbyState(); {
 	case s.State == api.ReplicationHalted:
 		found = append(found, l.haltedReplication())
+	case f.currentPeer() != "":
+		found = append(found, api.Problem{
+			ID: api.ProblemPrimaryUnreachable, Severity: api.Warning, What: "The primary is unreachable from ",
+			Why:    l.silence() + " The standby is current, because " + f.currentPeer() + " reaches the primary.",
+			Remedy: "Check the firewalls, the routes and the MTU between this node and the primary's link ports.",
+		})
 	case s.State == api.ReplicationDisconnected:
 		next := l.toServe(promote)
 		found = append(found, api.Problem{

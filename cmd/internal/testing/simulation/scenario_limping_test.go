@@ -340,6 +340,25 @@ func TestTheStandbyLeavesANodeWithANarrowLink(t *testing.T) {
 	})
 }
 
+func TestAStandbysNodeThatIsCutOffFromThePrimaryReportsNoLagOfItsSite(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		p := addLinkedSites(w, 1, 3, 1).withMemoryStore().start().protect()
+		blind := p.standby.awaitLeaderOf(0)
+		defer w.Network.Partition([]string{blind.Name}, Names(p.primary.Nodes))()
+		time.Sleep(20 * time.Second)
+		for _, n := range p.standby.Nodes {
+			problems := mustGet[[]api.Problem](n, "/api/problems")
+			reassures := func(x api.Problem) bool { return x.Next == nil && strings.Contains(x.Why, "The standby is current") }
+			if !slices.ContainsFunc(problems, reassures) {
+				w.Errorf("the problems at %s are %+v", n.Name, problems)
+			}
+		}
+		if got := mustGet[api.Protection](blind, protectionPath).Summary; !strings.HasPrefix(got, "This node does not reach") {
+			w.Errorf("the node says: %s", got)
+		}
+	})
+}
+
 func TestTheStatusNamesASlowStandbyButNotItsDistance(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		p := addLinkedSites(w, 1, 1, 1).withMemoryStore().start().protect()
