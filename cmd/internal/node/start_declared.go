@@ -18,7 +18,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/cmd/internal/text/units"
 	"github.com/understudy-mq/understudy/internal/dialer"
-	"github.com/understudy-mq/understudy/internal/founding"
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/task"
 )
@@ -150,7 +149,7 @@ func (d *declaredStart) attempt(ctx context.Context) (role declared.Role, err er
 	}
 	switch role.Action {
 	case declared.Start:
-		d.o.Logger.Warn("recover-from is ignored from now on, because the cluster has a leader")
+		d.o.Logger.Warn("recover-from is ignored from now on, because the cluster has a quorum")
 		return declared.Role{}, d.write(declinedFile, d.o.Config.RecoverFrom)
 	case declared.Recover:
 		return declared.Role{}, d.recover(ctx)
@@ -172,11 +171,11 @@ func (d *declaredStart) await(ctx context.Context, self declared.State) (declare
 	}
 	defer d.admin.serve(l, declared.WaitingHandler(d.secret, self), d.secret.ServerTLS())()
 	survivor, _ := d.o.Config.Recovery()
-	for began := time.Now(); ; {
+	for {
 		survey := d.asker.Survey(ctx, self)
 		role := survey.RoleOfEmpty()
 		if self.HasData {
-			role = survey.RoleInRecovery(survivor, time.Since(began) >= founding.Timeout)
+			role = survey.RoleInRecovery(survivor)
 		}
 		if role.Action != declared.Wait && ctx.Err() == nil {
 			return role, survey, nil

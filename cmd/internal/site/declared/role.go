@@ -98,6 +98,11 @@ func describeMissing(answers []Answer) string {
 	return strings.Join(parts, ", ")
 }
 
+func waitForOwnSite(missing []Answer) Role {
+	return wait("these nodes of this site have not answered whether they have data: %s. Start them, or remove them from the "+
+		"settings sites and cluster", describeMissing(missing))
+}
+
 func waitForOtherSite(missing []Answer) Role {
 	return wait("these nodes of site %s have not answered whether they have data: %s. Start them. If that site is permanently lost, "+
 		"remove it from the setting sites", missing[0].Listed, describeMissing(missing))
@@ -158,8 +163,7 @@ func (s *Survey) RoleOfEmpty() Role {
 	}
 	// An unanswering node of this site may be a member of a cluster that is only down. A new one would replace that.
 	if missing := s.missing(true); len(missing) > 0 {
-		return wait("these nodes of this site have not answered whether they have data: %s. Start them, or remove them from the "+
-			"settings sites and cluster", describeMissing(missing))
+		return waitForOwnSite(missing)
 	}
 	if !s.First {
 		return wait("the first node of this site has yet to start its cluster")
@@ -181,8 +185,7 @@ func (s *Survey) RoleOfEmpty() Role {
 }
 
 // RoleInRecovery decides the next step of a node with the data of the cluster that the setting recover-from names.
-// impatient says that the lost nodes of this site have had their time to answer.
-func (s *Survey) RoleInRecovery(survivor uint64, impatient bool) Role {
+func (s *Survey) RoleInRecovery(survivor uint64) Role {
 	leads := func(same bool) bool {
 		return len(s.of(true, func(a Answer) bool { return a.Leader && a.Site == a.Listed && (a.Cluster == s.Self.Cluster) == same })) > 0
 	}
@@ -192,6 +195,8 @@ func (s *Survey) RoleInRecovery(survivor uint64, impatient bool) Role {
 		return Role{Action: Start}
 	case leads(false):
 		return Role{Action: Leave}
+	case s.hasMajority(): // a recovery would drop the confirmed messages that only the others have
+		return Role{Action: Start}
 	case len(serving) > 0: // it would make a second primary
 		return wait("site %s serves clients, so this one is not recovered. Remove the setting recover-from, and empty this site's "+
 			"volumes to make it the standby", serving[0].Site)
@@ -202,10 +207,17 @@ func (s *Survey) RoleInRecovery(survivor uint64, impatient bool) Role {
 		return waitForOtherSite(missing)
 	case s.Self.Node != survivor:
 		return wait("node %d has yet to recover the cluster", survivor)
-	case !impatient && len(s.missing(true)) > 0:
-		return wait("it checks whether the cluster works without a recovery")
+	case len(s.missing(true)) > 0: // they may be a majority, and continue the former cluster beside the new one
+		return waitForOwnSite(s.missing(true))
 	}
 	return Role{Action: Recover}
+}
+
+// hasMajority reports whether this node and others with its cluster's data are most of its site's nodes.
+func (s *Survey) hasMajority() bool {
+	others := s.of(true, func(a Answer) bool { return a.HasData && a.Site == a.Listed && a.Cluster == s.Self.Cluster })
+	listed := slices.DeleteFunc(slices.Clone(s.Answers), func(a Answer) bool { return a.Listed != s.Self.Site })
+	return len(others) > 0 && 2*(len(others)+1) > len(listed)
 }
 
 // Clients returns the client addresses of all nodes that have answered, and of this one.

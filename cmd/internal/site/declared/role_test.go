@@ -105,9 +105,27 @@ func TestASiteIsRecoveredOnlyIfTheOtherIsKnownToBeEmpty(t *testing.T) {
 		"silent silent silent":    "have not answered",
 		"empty empty silent":      "have not answered",
 	} {
-		role := surveyBy("east1", "leaderless silent silent", west).RoleInRecovery(1, true)
+		role := surveyBy("east1", "leaderless empty empty", west).RoleInRecovery(1)
 		if (role.Action == Recover) != (want == "") || !strings.Contains(role.Reason, want) {
 			t.Errorf("beside '%s', the role is %+v", west, role)
+		}
+	}
+}
+
+func TestASiteIsRecoveredOnlyIfItIsKnownToHaveNoQuorum(t *testing.T) {
+	for east, want := range map[string]Action{
+		"leaderless":                              Recover,
+		"leaderless empty empty":                  Recover,
+		"leaderless leaderless empty empty empty": Recover,
+		"leaderless silent silent":                Wait,
+		"leaderless empty silent":                 Wait,
+		"leaderless leaderless silent":            Start,
+		"leaderless leaderless leaderless":        Start,
+	} {
+		s := surveyBy("east1", east, "empty")
+		s.Self.Cluster = "c"
+		if role := s.RoleInRecovery(1); role.Action != want {
+			t.Errorf("with '%s', the role is %+v", east, role)
 		}
 	}
 }

@@ -104,13 +104,14 @@ func (s *Service) invite(r *http.Request) (none api.Invitation, err error) {
 // depend on a standby that never returns.
 func (s *Service) removeFormer(ctx context.Context) error {
 	automatic := s.o.Config.Failover == config.FailoverAutomatic
-	if automatic { // first, because the removal may turn failover off
+	enabled := automatic && s.o.Site.Failover().Enabled() // otherwise a command has turned it off, and must still win
+	if enabled {                                          // first, because the removal may turn failover off
 		if err := record(ctx, s.o.Groups, failoverName, ""); err != nil {
 			return err
 		}
 	}
 	reader, err := s.o.Site.ReplaceStandby(ctx, automatic)
-	if err == nil && automatic { // again, because the leader may have recorded the setting while failover was still on
+	if err == nil && enabled { // again, because the leader may have recorded the setting while failover was still on
 		err = record(ctx, s.o.Groups, failoverName, "")
 	}
 	if err == nil && reader != "" {

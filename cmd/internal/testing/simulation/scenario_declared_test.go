@@ -406,17 +406,22 @@ func TestARestoredCopyOnOtherHostsTakesNoWitnessRecord(t *testing.T) {
 
 func TestADescriptionRecoversASiteFromOneNodeOnce(t *testing.T) {
 	Run(t, 2, func(w *World) {
-		d := startDescribed(w, 3, false)
+		d := startDescribed(w, 5, false)
 		primary := d.Sites[0]
-		survivor := Pick(d.random, primary.Nodes)
+		incomplete := func(n *Node) bool { // only a node with a replica of every group can be the survivor
+			return slices.ContainsFunc(mustGet[[]api.Group](n, "/api/groups"), func(g api.Group) bool {
+				return !slices.Contains(g.Voters, n.Config.NodeID)
+			})
+		}
+		survivor := Pick(d.random, slices.DeleteFunc(slices.Clone(primary.Nodes), incomplete))
 		recoverFrom := func(cluster string) {
 			d.change(func(c *config.Config) { c.RecoverFrom = fmt.Sprintf("%d@%s", survivor.Config.NodeID, cluster) })
 		}
 		clusterID := func() string { return mustGet[api.Cluster](survivor, "/api/cluster").ID }
 		first := clusterID()
-		returning, lost := survivor.neighbour(), survivor.neighbour().neighbour()
+		returning := survivor.neighbour()
 		returning.Stop()
-		d.wipe(append([]*Node{lost}, d.Sites[1].Nodes...)...)
+		d.wipe(append(primary.without(survivor, returning), d.Sites[1].Nodes...)...)
 		survivor.Stop()
 		recoverFrom(first)
 		d.apply(w.Nodes())
