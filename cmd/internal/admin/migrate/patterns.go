@@ -118,7 +118,7 @@ var caveats = []split{
 	{"queue", anyQueue, "publishes at different brokers have no order: where it matters, let the queue run empty before its publisher moves"},
 	{
 		"queue", anyQueue,
-		"a new binding gets the other broker's publishes within 5 seconds, and so does an unbind end them; replies do not have that delay",
+		"a new binding, or an unbind, takes up to 5 seconds to apply to the other broker's publishes",
 	},
 	{
 		"queue", anyQueue,
@@ -146,7 +146,8 @@ var caveats = []split{
 	},
 	{
 		"queue with a message TTL", queuesWith(having("message-ttl")),
-		"RabbitMQ does not reveal a message's age, so a forwarded message's TTL starts again: let retry queues run empty before you finish",
+		"RabbitMQ does not reveal a message's age, so a forwarded message's TTL starts again: let retry queues run empty before you finish. " +
+			"At RabbitMQ it gains the property expiration: a consumer that publishes it again must remove that, or the copy expires too",
 	},
 	{
 		"queue with priorities", queuesWith(having("max-priority")),

@@ -224,9 +224,20 @@ func (m *mirror) adjustBinding(s *survey, from side, b binding) {
 			m.copied(o, to)
 		}
 	case e.Run != m.o.Run && e.Run != agreed.Imported: // nobody has watched the deletion, so the operator decides
-	case m.longMissing(s, o):
+	case !m.longMissing(s, o):
+	case b.Kind != toQueue || !m.mayBeConsumed(b.Destination, from):
 		m.unbind(m.ctx, from, b)
 	}
+}
+
+// mayBeConsumed is consumed with a new count. A consumer may have declared a binding again, which no listing shows, and
+// would lose its messages if an older unbind were repeated there.
+func (m *mirror) mayBeConsumed(name string, at side) bool {
+	if status := m.routeStatus(routeID{name, neither}); status.towards == at.other() || m.consumed(name, at) {
+		return m.consumed(name, at) // a count could include the route's own consumer
+	}
+	_, consumers, err := m.at[at].probe.Count(m.ctx, name)
+	return consumers > 0 || err != nil
 }
 
 // missesLastingEnd reports whether a broker lacks an end of the other's binding that does not end by itself, or cannot
@@ -249,8 +260,9 @@ func (m *mirror) lostByItself(s *survey, from side, b binding, e agreed.Entry) b
 		return false
 	case b.Kind != toQueue:
 		return e.Copy == copyAt(to)
-	}
-	if m.consumed(b.Destination, to) { // its consumer has kept that half alive, or has declared the bindings that it needs
+	case !s.at[from].queues[b.Destination].AutoDelete: // the mirror sees a half expire, and declares it with its bindings
+		return false
+	case m.consumed(b.Destination, to): // its consumer has kept that half alive, or has declared the bindings that it needs
 		return false
 	}
 	return m.consumed(b.Destination, from) || e.Copy != copyAt(from)

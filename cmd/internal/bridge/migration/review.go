@@ -114,8 +114,9 @@ func (r *reviewer) addDifferences(status *api.Migration, s *survey, m *mirror, x
 			if stops {
 				status.Stuck = append(status.Stuck, text)
 			}
-			if d.Kind == agreed.Queue && (m.consumed(d.Name, there) || m.consumed(d.Name, here)) && !s.hasBothHalves(d.Name) {
-				status.Blockers = append(status.Blockers, "the other broker's publishes do not reach its consumers, because "+text)
+			severed := (d.Kind == agreed.Queue && !s.hasBothHalves(d.Name)) || d.DestinationKind == toQueue
+			if severed && (m.consumed(d.Name, there) || m.consumed(d.Name, here)) {
+				status.Blockers = append(status.Blockers, "the other broker's publishes may not reach a consumer, because "+text)
 			}
 		}
 	}

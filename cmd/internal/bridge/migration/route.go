@@ -341,7 +341,7 @@ func (r *route) transferTo(to side) bridge.TransferOptions {
 		Listed: func(name string) bridge.Listed { return p.last.Load().lookUp(to, name) },
 		Inspect: func(ctx context.Context, e *bridge.Envelope) bool {
 			r.largest.Store(max(r.largest.Load(), int64(e.Bytes), 1))
-			if published := r.ages.next(e.Received); r.home == neither && e.ReplyTo == "" && !r.hurried.Load() {
+			if published := r.ages.next(e.Received); r.home == neither && !r.hurried.Load() {
 				p.awaitBindings(ctx, from, published)
 			}
 			if e.Exchange == "" {

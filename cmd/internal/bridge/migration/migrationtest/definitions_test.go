@@ -186,3 +186,19 @@ func TestAnImportLeavesAVhostThatHasMovedAway(t *testing.T) {
 		s.here.want("/api/queues/moved", "jobs", true)
 	})
 }
+
+// The old instance unbinds as it stops. Its successor's bind changes nothing, because its broker still has the binding.
+func TestAnUnbindIsNotRepeatedAtAConsumersBroker(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		former := s.there.client().durable("jobs", nil).bind("jobs", "amq.direct", "job")
+		s.move()
+		time.Sleep(delay)
+		must(t, former.QueueUnbind("jobs", "job", "amq.direct", nil))
+		time.Sleep(delay)
+		successor := s.here.client().bind("jobs", "amq.direct", "job")
+		in := successor.consume("jobs", 0)
+		s.here.await("/api/problems", "migration-blocker", true)
+		successor.fill("amq.direct", "job", 3)
+		expect(t, in, "amq.direct", "job", 3)
+	})
+}
