@@ -46,17 +46,23 @@ func passAll(*link, *wire.Frame, bool) verdict { return pass }
 func TestAProgramNoticesNoMoveToAnotherNode(t *testing.T) {
 	withSite(t, func(s *site) {
 		s.startTwinSidecar()
+		var moves uint64 // a single program may have none, because the sidecar avoids a node after a move that was cut
 		for seed := *firstSeed; seed < *firstSeed+max(*programs/2, 1); seed++ {
 			want := s.play(s.direct(), seed, undisturbed)
 			random := rand.New(rand.NewPCG(seed, 3))
 			before := s.sidecar.Stats()
 			s.relay.set(suggestingMoves(random, passAll))
 			s.compare("moves", seed, s.play(s.address, seed, undisturbed), want)
-			if after := s.sidecar.Stats(); after.Resumes == before.Resumes || after.Failovers != before.Failovers {
-				s.Errorf("moves must count as resumes, and not as failovers: %+v, then %+v", before, after)
+			after := s.sidecar.Stats()
+			moves += after.Resumes - before.Resumes
+			if after.Failovers != before.Failovers {
+				s.Errorf("moves must not count as failovers: %+v, then %+v", before, after)
 			}
 			s.relay.set(suggestingMoves(random, randomFrames(random)))
 			s.compare("moves and cuts", seed, s.play(s.address, seed, undisturbed), want)
+		}
+		if moves == 0 {
+			s.Errorf("no move has counted as a resume")
 		}
 	})
 }
