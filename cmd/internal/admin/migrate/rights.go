@@ -110,7 +110,8 @@ func (b *broker) crowdedVhosts() (list []Finding) {
 		open := len(only(b.connections, func(c *connection) bool { return c.Vhost == v.Name && !c.ofMigration() }))
 		if limit, set := b.limitsOf(v.Name)[api.LimitConnections]; set && limit >= 0 && open+migration.Connections >= limit {
 			list = append(list, finding(
-				fmt.Sprintf("vhost '%s' has %d of its %d connections, and a migration needs %d", v.Name, open, limit, migration.Connections),
+				fmt.Sprintf("vhost '%s' has %d of its %d connections, and a migration needs %d",
+					v.Name, open, limit, migration.Connections),
 				fmt.Sprintf("raise its max-connections by %d", migration.Connections),
 			))
 		}

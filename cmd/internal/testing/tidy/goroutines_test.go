@@ -10,8 +10,8 @@ import (
 )
 
 // outsideTheNode lists the packages whose goroutines need not recover from panics. They handle
-// the signals and memory of a whole process.
-var outsideTheNode = []string{"cmd/internal/host/process"}
+// the signals and memory of a whole process, or belong to `migrate follow`, which has a process of its own.
+var outsideTheNode = []string{"cmd/internal/host/process", "cmd/internal/admin/migrate"}
 
 // isGuarded reports whether a directory's code runs in a serving node.
 func isGuarded(dir string) bool {
