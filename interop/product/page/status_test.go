@@ -120,7 +120,9 @@ func TestAStandbyIsNotGreenWhenItsPrimaryIsDead(t *testing.T) {
 		b.visit(place)
 		b.shows("disconnected", "What to do")
 		// The standby's own node is still running, and may say so.
-		b.notGreen("without the primary", ".top, .banner, .status, [aria-labelledby=replication]")
+		const verdicts = ".top, .banner, .status, [aria-labelledby=replication]"
+		b.await("no panel is green", func() bool { return len(b.green(verdicts)) == 0 }) // each has its own request
+		b.notGreen("without the primary", verdicts)
 		b.check("no-primary-"+place, oneAppearance(i))
 	}
 	b.shows("Not possible")
