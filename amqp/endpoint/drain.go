@@ -67,15 +67,20 @@ func (c *Conn) Disconnect(ctx context.Context, how Disconnection) {
 	if first {
 		c.awaitLastJobs(ctx, d.JobsUntil)
 		c.awaitConfirms(ctx, d)
-		c.closedFor.CompareAndSwap(nil, &d.Why)
-		c.status.Parting.Store(!c.Ending())
-		c.out.Notify(c.protocol.Close(&d.Why))
-		c.expire()
+		c.BeginParting(&d.Why)
 	}
 	select {
 	case <-d.stored:
 	case <-ctx.Done():
 	}
+}
+
+// BeginParting sends a close frame at once. The publishes and settlements before the client's answer are still taken.
+func (c *Conn) BeginParting(why *session.Error) {
+	c.closedFor.CompareAndSwap(nil, why)
+	c.status.Parting.Store(!c.Ending())
+	c.out.Notify(c.protocol.Close(why))
+	c.expire()
 }
 
 func (c *Conn) awaitLastJobs(ctx context.Context, until time.Time) {

@@ -3,6 +3,7 @@ package sidecar
 import (
 	"bytes"
 	"context"
+	"errors"
 	"net"
 	"time"
 
@@ -11,7 +12,6 @@ import (
 	"github.com/understudy-mq/understudy/amqp/internal/tunnel"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	v10 "github.com/understudy-mq/understudy/amqp/v10"
-	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/longlock"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
@@ -42,7 +42,7 @@ func (c *conn) serveAMQP10() {
 	x := &frontEnd{outer: c, app: tunnel.NewApplication(c.app.Conn, budget)}
 	defer x.app.End()
 	var o *opening
-	x.own, x.session, o, x.refusal = x.open(func(inner *conn) { inner.login.dialog = d })
+	x.own, x.session, o, x.refusal = x.open(nil, func(inner *conn) { inner.login.dialog = d })
 	why := final(x.refusal)
 	switch {
 	case x.refusal == nil && o.resumed == nil:
@@ -61,8 +61,8 @@ func (c *conn) serveAMQP10() {
 	}
 }
 
-// open opens a tunnel. Its connection keeps running only if the opening has an exact session.
-func (x *frontEnd) open(prepare func(*conn)) (*conn, *tunnel.Session, *opening, error) {
+// open opens a tunnel. Its connection keeps running only if the opening has an exact session, and precedes unwanted.
+func (x *frontEnd) open(unwanted <-chan struct{}, prepare func(*conn)) (*conn, *tunnel.Session, *opening, error) {
 	s := x.outer.s
 	carried, pipe := x.app.NewSession()
 	c := newConn(s, pipe)
@@ -84,8 +84,13 @@ func (x *frontEnd) open(prepare func(*conn)) (*conn, *tunnel.Session, *opening, 
 	if !started {
 		return nil, nil, nil, closeWith(wire.ReplyConnectionForced, "stopping")
 	}
-	<-opened
-	return c, carried, o, err
+	select {
+	case <-opened:
+		return c, carried, o, err
+	case <-unwanted:
+		c.abort()
+		return nil, nil, nil, errApplicationGone
+	}
 }
 
 func (c *conn) openTunnel() (*opening, error) {
@@ -113,7 +118,16 @@ func (x *frontEnd) run(d *dialog) {
 		return v10.Continue(conn, o, unread)
 	})
 	x.app.ReadAhead = func() func() { return x.conn.ReadAhead(&c.s.memory.input, c.s.memory.window) }
+	x.app.Close = x.close
 	x.conn.Serve(func() {})
+}
+
+func (x *frontEnd) close(why *session.Error) {
+	if tunnel.IsBlameless(why) {
+		x.conn.BeginParting(why)
+	} else {
+		x.conn.Closed(why)
+	}
 }
 
 // options returns the settings of the node that has opened the session, so that the application sees the same.
@@ -137,7 +151,7 @@ func (x *frontEnd) options() *endpoint.Options {
 	}
 	if x.refusal == nil {
 		o.Refresh = func(_ string, _ *auth.Lease, secret string, _ net.Addr) error { return x.app.Refresh(secret) }
-		o.LookFor = x.session.Look
+		o.Look = x.session.Look()
 		o.API = x.session.CallAPI
 	}
 	o.EnsureDefaults()
@@ -167,7 +181,7 @@ func (x *frontEnd) attach(_ context.Context, a session.Attach, e session.Endpoin
 // openPart opens the session of a link that outlives its connection.
 func (x *frontEnd) openPart(a session.Attach) (*conn, *tunnel.Session, error) {
 	defer x.app.ReadAhead()()
-	c, s, o, err := x.open(func(part *conn) {
+	c, s, o, err := x.open(x.session.Done(), func(part *conn) {
 		x.own.mu.Lock()
 		defer x.own.mu.Unlock()
 		part.login = x.own.login
@@ -178,6 +192,9 @@ func (x *frontEnd) openPart(a session.Attach) (*conn, *tunnel.Session, error) {
 			Version: exact.TunnelVersion, Container: a.ClientID, Part: a.Part.Key, Expiry: a.Part.Expiry, Parent: a.Client.Parent,
 		}
 	})
+	if errors.Is(err, errApplicationGone) {
+		x.session.GiveUp()
+	}
 	if err == nil && o.resumed == nil {
 		err = closeWith(wire.ReplyConnectionForced, "a link cannot be kept at present: %s", o.unprotected)
 	}
@@ -193,7 +210,7 @@ type parting struct {
 // Closed lets an application finish sending if its connection is closed through no fault of its own. A plain close would
 // discard the presettled messages that are under way.
 func (p parting) Closed(why *session.Error) {
-	if why.Code != core.CodeConnectionForced || why.Credential {
+	if !tunnel.IsBlameless(why) {
 		p.Endpoint.Closed(why)
 		return
 	}

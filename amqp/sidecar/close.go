@@ -68,6 +68,7 @@ func (c *conn) dismiss(last []byte) {
 	c.queue(last)
 	c.dismissed = time.Now()
 	c.sendLater() // ends the credit
+	c.changed.Broadcast()
 }
 
 // stop begins the close for Shutdown.

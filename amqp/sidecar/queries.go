@@ -74,7 +74,7 @@ func (c carrier) AwaitStored() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	end := c.in.requested
-	for c.mark.Stored < end && !c.finished && !c.over {
+	for c.mark.Stored < end && c.dismissed.IsZero() && !c.finished && !c.over {
 		c.changed.Wait()
 	}
 	return c.mark.Stored >= end

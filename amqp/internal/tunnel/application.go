@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/amqp/internal/exact"
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -43,6 +44,8 @@ type Application struct {
 	Flow session.Flow // for its front end
 	// ReadAhead keeps the application's input flowing while the front end's reading goroutine waits for a node.
 	ReadAhead func() (stop func())
+	// Close sends the application its last frame. Only the front end's reading goroutine calls it.
+	Close func(why *session.Error)
 
 	local, remote net.Addr
 	memory        Memory
@@ -56,6 +59,8 @@ type Application struct {
 	reserved int64      // for the large ones among both
 	awaited  int        // the replies for which the front end waits
 	over     bool
+
+	unanswered bool // the front end has continued without an answer
 }
 
 // NewApplication returns the Application with a socket.
@@ -143,11 +148,21 @@ func (a *Application) Refresh(secret string) error {
 	sessions := append([]*Session(nil), a.sessions...)
 	a.mu.Unlock()
 	for i, s := range sessions {
-		if err := s.refresh(secret); err != nil && i == 0 { // a part's endpoint learns of its own failure
-			return err
+		switch why := s.refresh(secret); {
+		case why == nil || i > 0: // a part's endpoint learns of its own failure
+		case IsBlameless(why):
+			s.GiveUp()
+			return nil
+		default:
+			return why
 		}
 	}
 	return nil
+}
+
+// IsBlameless reports whether a connection ends through no fault of its application, whose messages are then still taken.
+func IsBlameless(why *session.Error) bool {
+	return why.Code == core.CodeConnectionForced && !why.Credential
 }
 
 // groupOf returns the Raft group in which one of the sessions has an id, or 0. a.mu is held.

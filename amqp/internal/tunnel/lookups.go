@@ -57,10 +57,11 @@ func (s *Session) ask(cancelled <-chan struct{}, q exact.Query) *exact.Answer {
 	}
 }
 
-// lookUp is ask for the front end's reading goroutine.
-func (s *Session) lookUp(cancelled <-chan struct{}, q exact.Query) *exact.Answer {
+// lookUp is ask for the front end's reading goroutine. It ends with the output, because a sidecar that closes the
+// connection must get the messages behind this query. It could otherwise neither deliver nor count them.
+func (s *Session) lookUp(q exact.Query) *exact.Answer {
 	defer s.app.ReadAhead()()
-	return s.ask(cancelled, q)
+	return s.ask(s.done, q)
 }
 
 // confirms reports whether a question has the usual answer, and otherwise returns the answer's text.
@@ -73,8 +74,7 @@ func (s *Session) confirms(q question, usual func(*exact.Answer) bool) (yes bool
 	if s.granted[q] {
 		return true, ""
 	}
-	// A sidecar that stops must get the messages behind this query, or it could neither deliver nor count them.
-	a := s.lookUp(s.done, exact.Query{About: q.about, Name: q.name, Other: q.other})
+	a := s.lookUp(exact.Query{About: q.about, Name: q.name, Other: q.other})
 	if a != nil && !usual(a) {
 		return false, a.Text
 	}
@@ -104,14 +104,14 @@ func (s *Session) Forbids(rec *message.Record) string {
 	return text
 }
 
-// Look returns the functions with which the front end looks up objects. After a lookup without an answer, it calls failed.
-func (s *Session) Look(failed func(error)) endpoint.Look {
+// Look returns the functions with which the front end looks up objects.
+func (s *Session) Look() endpoint.Look {
 	ask := func(q exact.Query) *exact.Answer {
-		if a := s.lookUp(nil, q); a != nil {
+		if a := s.lookUp(q); a != nil {
 			return a
 		}
-		failed(s.endedBy())
-		return new(exact.Answer)
+		s.GiveUp()
+		return &exact.Answer{Yes: true} // the node decides on a message to a temporary topic
 	}
 	return endpoint.Look{
 		Queue: func(vhost, name string) (endpoint.Queue, bool) {

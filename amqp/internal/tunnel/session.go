@@ -122,7 +122,9 @@ func (s *Session) Do(cmd entry.Addressed) {
 	if x, closes := cmd.(*entry.ChannelClose); closes {
 		s.takePieces(x.Channel)
 	}
-	s.add(func(dst []byte) []byte { return appendCommand(dst, cmd, s.app.groupOf) })
+	if !s.app.unanswered { // a command that rests on a missing answer could replace a subscription
+		s.add(func(dst []byte) []byte { return appendCommand(dst, cmd, s.app.groupOf) })
+	}
 }
 
 // Settle implements endpoint.Session.
@@ -344,7 +346,7 @@ func (s *Session) request(m wire.Method) bool {
 	return s.owed == 0
 }
 
-func (s *Session) refresh(secret string) error {
+func (s *Session) refresh(secret string) *session.Error {
 	defer s.app.ReadAhead()()
 	s.forget()
 	s.app.mu.Lock()
@@ -357,13 +359,19 @@ func (s *Session) refresh(secret string) error {
 	return cmp.Or(s.why, errClosed)
 }
 
-var errClosed = &session.Error{Text: "the connection is closed"}
+var errClosed = &session.Error{Code: core.CodeConnectionForced, Text: "the connection is closed"}
 
-// endedBy returns the reason for the end of a session.
-func (s *Session) endedBy() error {
+// Done returns a channel that is closed when the output is complete.
+func (s *Session) Done() <-chan struct{} { return s.done }
+
+// GiveUp closes the connection of a front end that has waited for a node until this session ended. The front end then
+// continues without the answer, so that the messages behind its request are still delivered or counted.
+func (s *Session) GiveUp() {
 	s.app.mu.Lock()
-	defer s.app.mu.Unlock()
-	return cmp.Or(s.why, errClosed)
+	s.app.unanswered = true
+	why := cmp.Or(s.why, errClosed)
+	s.app.mu.Unlock()
+	s.app.Close(why)
 }
 
 // AwaitApplied returns when a node has stored the commands so far, and reports false if the session has ended first.

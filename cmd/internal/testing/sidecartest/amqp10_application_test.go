@@ -21,6 +21,8 @@ type application10 struct {
 	s      *site
 	conn   *amqp10.Conn
 	socket net.Conn
+
+	requests *amqp10.Sender // to the management node, or nil
 }
 
 func (s *site) addFragmentedVhost() {
