@@ -1,15 +1,19 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/site/declared"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // This file starts a node in the role that start_declared.go has found, and applies the declared protection.
@@ -75,13 +79,33 @@ func (n *Node) takeSitesSecret() (err error) {
 	return n.keys.EnsureKey()
 }
 
+// declineRecoveryTask disarms the setting recover-from once the cluster that it names has a leader. That setting would
+// otherwise strike at a later start of the whole site. Until then, an operator can still empty the other nodes.
+func (n *Node) declineRecoveryTask() task.Task {
+	return task.Task{Name: "declined recovery", Interval: time.Second, On: n.groups.Changes(), Step: func(context.Context) error {
+		if _, cluster := n.cfg.Recovery(); cluster == "" || cluster != n.ClusterID() {
+			return task.ErrDone
+		}
+		if n.groups.Status(groups.System).Leader == 0 {
+			return task.Again
+		}
+		n.log.Warn("recover-from is ignored from now on, because the cluster has a quorum")
+		return cmp.Or(n.dir.Replace(declinedFile, []byte(n.cfg.RecoverFrom)), task.ErrDone)
+	}}
+}
+
 func (n *Node) openDeclared() error {
+	var asker *declared.Asker
+	if n.secret != nil {
+		asker = declared.NewAsker(n.o.host(), &n.cfg, n.secret, n.log)
+	}
 	n.declared = declared.New(declared.Options{
 		Config:    &n.cfg,
 		Logger:    n.log,
 		Groups:    n.groups,
 		Site:      n.site,
 		Pairing:   n.pairing,
+		Asker:     asker,
 		Backups:   n.backups,
 		Audit:     n.audit.Keep,
 		Node:      n,

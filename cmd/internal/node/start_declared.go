@@ -25,8 +25,7 @@ import (
 // This file finds the role of a node with the setting sites, before its start. cmd/internal/site/declared decides.
 
 const (
-	// declinedFile has the value of recover-from that the node has found to be unnecessary. That setting would otherwise
-	// strike at the next start of the whole site.
+	// declinedFile has the value of recover-from that the node has found to be unnecessary.
 	declinedFile = "recovery-declined"
 
 	surveyPause = 500 * time.Millisecond
@@ -149,8 +148,8 @@ func (d *declaredStart) attempt(ctx context.Context) (role declared.Role, err er
 	}
 	switch role.Action {
 	case declared.Start:
-		d.o.Logger.Warn("recover-from is ignored from now on, because the cluster has a quorum")
-		return declared.Role{}, d.write(declinedFile, d.o.Config.RecoverFrom)
+		d.o.Logger.Warn("recover-from is not applied, because most nodes of this site have their data")
+		return declared.Role{}, nil
 	case declared.Recover:
 		return declared.Role{}, d.recover(ctx)
 	case declared.Leave:
@@ -189,13 +188,11 @@ func (d *declaredStart) await(ctx context.Context, self declared.State) (declare
 	}
 }
 
-func (d *declaredStart) write(name, text string) error {
-	return d.inDirectory(func(dir *datadir.Dir) error {
-		if err := dir.PrepareToWrite(); err != nil {
-			return err
-		}
-		return dir.Replace(name, []byte(text))
-	})
+func markAlone(dir *datadir.Dir) error {
+	if err := dir.PrepareToWrite(); err != nil {
+		return err
+	}
+	return dir.Replace(aloneFile, nil)
 }
 
 // discardAttempt removes the keys and the partial snapshot of an interrupted start. They may be those of a primary that
@@ -229,7 +226,7 @@ func (d *declaredStart) begin(ctx context.Context, role declared.Role, survey *d
 	if err != nil {
 		return role, stepFailure{err}
 	}
-	return role, d.write(aloneFile, "")
+	return role, d.inDirectory(markAlone)
 }
 
 // isCalled reports whether a cluster calls this node's peer port. Its members with data may be nodes that have joined

@@ -48,13 +48,14 @@ type tasks struct {
 // startTasks starts all background work.
 func (n *Node) startTasks() error {
 	changes := n.groups.Changes()
+	n.runner.Start(n.declared.Tasks()...)
 	n.runner.Start(slices.Concat(n.management.Tasks(), n.mover.Tasks(), n.relocator.Tasks(), n.rejoin.Tasks(), n.disk.Tasks(), []task.Task{
 		n.webLogins.Task(),
 		n.accounts.Task(changes),
 		n.announcer.Task(),
 		n.backedUp.Task(),
 		n.backups.Task(),
-		n.declared.Task(),
+		n.declineRecoveryTask(),
 		n.fragments.Task(),
 		n.letters.Task(),
 		n.pulls.Task(),

@@ -7,5 +7,5 @@
 //
 // Not guaranteed: that a site is noticed which the settings do not list.
 //
-// Concurrency: a Service is safe from any goroutine. An Asker belongs to the start of one node.
+// Concurrency: a Service is safe from any goroutine. An Asker belongs to one goroutine.
 package declared

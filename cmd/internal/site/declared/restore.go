@@ -1,6 +1,7 @@
 package declared
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -93,7 +94,8 @@ func (b Backups) refuseOutdated(ctx context.Context, chosen *backup.Backup) erro
 	if err != nil {
 		return fmt.Errorf("backup-to: %w", err)
 	}
-	if slices.ContainsFunc(list, func(other *backup.Backup) bool { return other.Until.After(chosen.Until) }) {
+	restored := cmp.Or(b.Config.RestoreTime(), chosen.Until)
+	if slices.ContainsFunc(list, func(other *backup.Backup) bool { return other.Until.After(restored) }) {
 		return fmt.Errorf("%s has newer backups than restore-from. To restore them, set restore-from to that place. "+
 			"To give them up, choose another backup-to", to)
 	}

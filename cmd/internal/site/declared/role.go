@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // State is a node's answer about itself.
@@ -19,6 +21,10 @@ type State struct {
 	Voters  int    `json:"voters,omitempty"`
 	Fenced  bool   `json:"fenced,omitempty"`
 	Serves  bool   `json:"serves,omitempty"` // its cluster is the active primary
+
+	Generation entry.Generation `json:"generation"`
+	// Replaced has the primaries from which its cluster descends, and which that no longer tries to fence.
+	Replaced []Primary `json:"replaced,omitempty"`
 }
 
 // Answer is the result of asking one listed address.
@@ -76,11 +82,15 @@ func (s *Survey) of(own bool, wanted func(Answer) bool) (list []Answer) {
 // its own site is excused unless its own answer has arrived.
 func (s *Survey) missing(own bool) []Answer {
 	failed := s.of(own, func(a Answer) bool { return a.Err != nil })
-	listed := len(slices.DeleteFunc(slices.Clone(s.Answers), func(a Answer) bool { return a.Listed != s.Self.Site }))
-	if own && len(failed) == 1 && len(s.of(true, func(Answer) bool { return true })) == listed {
+	if own && len(failed) == 1 && len(s.of(true, func(Answer) bool { return true })) == s.siteSize() {
 		return nil
 	}
 	return failed
+}
+
+// siteSize returns the number of listed nodes at this node's site.
+func (s *Survey) siteSize() int {
+	return len(slices.DeleteFunc(slices.Clone(s.Answers), func(a Answer) bool { return a.Listed != s.Self.Site }))
 }
 
 func addressesOf(answers []Answer) (list []string) {
@@ -111,9 +121,9 @@ func waitForOtherSite(missing []Answer) Role {
 // mismatch describes settings on which the nodes disagree, or returns "". Without this check, two nodes could each take
 // themselves for the founder, or one node could answer for two.
 func (s *Survey) mismatch() string {
-	seen := map[State]string{}
+	seen := map[string]string{}
 	for _, a := range s.Answers {
-		who := State{Site: a.Site, Node: a.Node}
+		who := fmt.Sprint(a.Site, "/", a.Node)
 		switch {
 		case a.Err != nil:
 			continue
@@ -216,8 +226,7 @@ func (s *Survey) RoleInRecovery(survivor uint64) Role {
 // hasMajority reports whether this node and others with its cluster's data are most of its site's nodes.
 func (s *Survey) hasMajority() bool {
 	others := s.of(true, func(a Answer) bool { return a.HasData && a.Site == a.Listed && a.Cluster == s.Self.Cluster })
-	listed := slices.DeleteFunc(slices.Clone(s.Answers), func(a Answer) bool { return a.Listed != s.Self.Site })
-	return len(others) > 0 && 2*(len(others)+1) > len(listed)
+	return len(others) > 0 && 2*(len(others)+1) > s.siteSize()
 }
 
 // Clients returns the client addresses of all nodes that have answered, and of this one.

@@ -70,6 +70,10 @@ func (s *Service) state() State {
 	x.Voters = len(system.Voters)
 	x.Fenced = s.o.Site.Superseded()
 	x.Serves = s.serves() == nil
+	x.Generation = s.o.Groups.Link(groups.System).Generation
+	for _, p := range s.o.Site.RemovedPrimaries() {
+		x.Replaced = append(x.Replaced, Primary{p.Former, p.Generation})
+	}
 	return x
 }
 

@@ -44,6 +44,7 @@ type Options struct {
 	Groups  *groups.Set
 	Site    *standby.Site
 	Pairing *pairing.Service
+	Asker   *Asker // nil without the setting sites
 	Backups *autobackup.Service
 	Audit   func(audit.Event)
 	Node    interface {
@@ -123,9 +124,9 @@ func Forget(ctx context.Context, set *groups.Set) error {
 	return errors.Join(record(ctx, set, modeName, ""), record(ctx, set, failoverName, ""), record(ctx, set, backupName, ""))
 }
 
-// Task returns the task that applies the settings.
-func (s *Service) Task() task.Task {
-	return task.Task{Name: "declared protection", Interval: stepInterval, On: s.o.Groups.Changes(), Step: s.step}
+// Tasks returns the tasks that apply the settings, and that look for a second primary.
+func (s *Service) Tasks() []task.Task {
+	return []task.Task{{Name: "declared protection", Interval: stepInterval, On: s.o.Groups.Changes(), Step: s.step}, s.watchTask()}
 }
 
 // Problems returns the settings that are not in force. Only a leader has any.

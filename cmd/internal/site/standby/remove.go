@@ -104,7 +104,7 @@ func (s *Site) mayRemove() error {
 	suspected, _ := s.splitBrain()
 	promoted := s.conductor != nil && s.groups.Link(groups.System).Role == core.RolePromoted && !s.groups.Link(groups.System).Revived()
 	switch {
-	case s.standbyConnected():
+	case s.HasConnectedStandby():
 		return errors.New("the standby is connected, and could be promoted after its removal. Stop the standby first, or add --force. " + risk)
 	case suspected, promoted && !s.sourceIsFenced() && !s.failover.Automatic() && !s.failover.Dismissed():
 		return errors.New("the other site is not known to be fenced. " +
@@ -117,7 +117,7 @@ func (s *Site) mayRemove() error {
 func (s *Site) awaitDisconnection(ctx context.Context, timeout time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	for s.standbyConnected() {
+	for s.HasConnectedStandby() {
 		if !task.Sleep(ctx, removalPoll) {
 			return false
 		}
@@ -125,7 +125,8 @@ func (s *Site) awaitDisconnection(ctx context.Context, timeout time.Duration) bo
 	return true
 }
 
-func (s *Site) standbyConnected() bool {
+// HasConnectedStandby reports whether a standby replicates from this cluster at present.
+func (s *Site) HasConnectedStandby() bool {
 	return slices.ContainsFunc(s.readers(), func(r health.Reader) bool { return r.Kind == health.KindStandby && r.Connected() })
 }
 

@@ -50,7 +50,18 @@ func (s *Site) heardRival() bool {
 	return false
 }
 
-// Yield fences this cluster in favour of its rival, which an operator has chosen.
+// otherPrimary is the last sign that another site serves clients.
+type otherPrimary struct {
+	site string
+	at   time.Time
+}
+
+// NoteOtherPrimary makes this cluster report a split brain for a while.
+func (s *Site) NoteOtherPrimary(site string) {
+	s.switchover.otherPrimary.Store(&otherPrimary{site, time.Now()})
+}
+
+// Yield fences this cluster in favour of one that an operator has chosen, or that was promoted in its place.
 func (s *Site) Yield(ctx context.Context, rival entry.Generation) error {
 	fence := &entry.LinkFenced{Cluster: s.o.Node.ClusterID(), Generation: rival}
 	return s.switchover.everywhere(ctx, func(uint64) entry.Command { return fence },

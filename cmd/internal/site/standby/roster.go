@@ -78,3 +78,10 @@ func (s *Site) awaitRoster(ctx context.Context) {
 		return len(v.Sites) == 0 || (v.Primary == s.o.Node.ClusterID() && v.Generation == s.groups.Link(groups.System).Generation)
 	})
 }
+
+// RemovedPrimaries returns the promotions from which this cluster descends, if their former primary has left the list of
+// sites. A listed one still gets a fence, which has more details.
+func (s *Site) RemovedPrimaries() []roster.Promotion {
+	v := s.roster.Read()
+	return slices.DeleteFunc(slices.Clone(v.Promotions), func(p roster.Promotion) bool { return v.Site(p.Former).Cluster != "" })
+}

@@ -35,7 +35,8 @@ const (
 type switchover struct {
 	s *Site
 	// suspected is why the fence of a cluster that claims to be promoted was rejected, or nil.
-	suspected atomic.Pointer[string]
+	suspected    atomic.Pointer[string]
+	otherPrimary atomic.Pointer[otherPrimary]
 	// rivalHeard is when the cluster's rival last sent a fence, or nil.
 	rivalHeard atomic.Pointer[time.Time]
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/pagecache"
 )
 
 // description is a deployment whose settings declare its protection, with the messages that it has confirmed.
@@ -379,6 +380,61 @@ func TestADescriptionRestoresALostDeploymentOnce(t *testing.T) {
 		d.storeBackedUp(d.awaitProtection())
 		restore(func(*config.Config) {})
 		d.awaitRefusal("has newer backups")
+	})
+}
+
+// replaceVolumes starts a site with empty volumes, and returns the function that starts it with the former ones again.
+func (d *description) replaceVolumes(s *Site) (giveBack func()) {
+	var former []*pagecache.Disk
+	for _, n := range s.Nodes {
+		n.PowerOff()
+		former = append(former, n.disk.Cut())
+	}
+	d.wipe(s.Nodes...)
+	return func() {
+		for i, n := range s.Nodes {
+			n.PowerOff()
+			n.disk = former[i]
+			n.reboot(0)
+		}
+		d.apply(s.Nodes)
+	}
+}
+
+func TestAFormerPrimaryThatGetsItsOldVolumesBackIsFenced(t *testing.T) {
+	Run(t, 2, func(w *World) {
+		shape := w.Random("shape")
+		d := startDescribed(w, Pick(shape, []int{1, 3}), shape.IntN(3) == 0)
+		former, present := d.Sites[0], d.Sites[1]
+		giveBack := d.replaceVolumes(former)
+		d.apply(former.Nodes)
+		d.takeOver(present)
+		d.storeBackedUp(d.awaitProtection())
+		giveBack()
+		former.contact().awaitText("/api/link", `"fenced":true`)
+		d.wipe(former.Nodes...)
+		d.apply(former.Nodes)
+		d.wantAll(d.awaitProtection())
+	})
+}
+
+func TestOldVolumesBesideTheRestoreOfAnEarlierPrimaryAreASplitBrain(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		d := startDescribed(w, 1, false)
+		restored, old, moment := d.Sites[0], d.Sites[1], time.Now()
+		time.Sleep(2 * time.Second)
+		d.storeBackedUp(restored)
+		setbacks[1](d, restored, old)
+		d.storeBackedUp(d.awaitProtection())
+		giveBack := d.replaceVolumes(old)
+		d.wipe(restored.Nodes...)
+		d.change(func(c *config.Config) { c.RestoreFrom, c.RestoreAt = c.BackupTo, moment.Format(time.RFC3339) })
+		d.apply(w.Nodes())
+		d.awaitProtection()
+		giveBack()
+		for _, s := range d.Sites {
+			s.contact().awaitText("/api/problems", "serves clients too")
+		}
 	})
 }
 

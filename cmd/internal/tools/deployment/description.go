@@ -41,7 +41,7 @@ var hostName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?(\.[a-z0-9
 
 // checkHost also keeps a host from naming a directory outside the deployment's.
 func checkHost(host string) error {
-	if ip, err := netip.ParseAddr(host); err == nil && ip.Zone() == "" && !ip.IsUnspecified() {
+	if ip, err := netip.ParseAddr(host); err == nil && ip.Zone() == "" && !ip.IsUnspecified() && !ip.IsMulticast() {
 		return nil
 	}
 	if len(host) > 253 || !hostName.MatchString(host) || strings.Trim(host, "0123456789.") == "" {
@@ -62,9 +62,10 @@ func (d *Description) parse() (sites []site, err error) {
 		if err := d.checkSite(s, sites); err != nil {
 			return nil, fmt.Errorf("--site %q: %w", name, err)
 		}
-		for _, host := range s.hosts {
-			if ip, err := netip.ParseAddr(host); err == nil {
+		for i, host := range s.hosts {
+			if ip, err := netip.ParseAddr(host); err == nil { // another spelling would get another node id
 				host = ip.Unmap().String()
+				s.hosts[i] = host
 			}
 			if slices.Contains(seen, host) {
 				return nil, fmt.Errorf("--site: %s is listed twice", host)
@@ -78,7 +79,20 @@ func (d *Description) parse() (sites []site, err error) {
 			return nil, fmt.Errorf("--sidecar: %w", err)
 		}
 	}
+	if hosts := hostsOf(d.Witness); len(hosts) == 1 && slices.Contains(seen, hosts[0]) && !strings.HasPrefix(d.Witness, "s3") {
+		return nil, fmt.Errorf("--witness: %s would be lost together with its site: choose a third location", hosts[0])
+	}
 	return sites, d.checkProtection(len(sites))
+}
+
+// hostsOf returns the hosts of a witness's URL.
+func hostsOf(witness string) (hosts []string) {
+	_, rest, _ := strings.Cut(strings.ToLower(witness), "://")
+	list, _, _ := strings.Cut(rest, "/")
+	for address := range strings.SplitSeq(list, ",") {
+		hosts = append(hosts, (&url.URL{Host: address}).Hostname())
+	}
+	return hosts
 }
 
 func (d *Description) checkSite(s site, earlier []site) error {

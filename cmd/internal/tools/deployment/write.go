@@ -50,6 +50,9 @@ type writer struct {
 // Write creates a deployment's files in a directory, or updates those of an earlier call.
 func Write(path string, d Description, now time.Time) (Result, error) {
 	sites, err := d.parse()
+	if path == "" { // an unset variable would put the secrets into the working directory
+		err = errors.New("the directory's name is empty")
+	}
 	if err == nil {
 		path, err = filepath.Abs(path)
 	}

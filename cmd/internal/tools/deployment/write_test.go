@@ -154,6 +154,8 @@ func TestABadDescriptionWritesNothing(t *testing.T) {
 		"must be a URL":      func(d *Description) { d.Store.Endpoint = "not a URL" },
 		"1 and 65535":        func(d *Description) { d.Witness = "etcd://10.0.2.1:99999/mq" },
 		"USER:PASSWORD":      func(d *Description) { d.WitnessToken = os.DevNull },
+		"a third location":   func(d *Description) { d.Witness = "etcd://B1:2379/mq" },
+		`"224.0.0.1" is not`: func(d *Description) { d.Sites[1] = "west=224.0.0.1" },
 		"--s3-endpoint":      func(d *Description) { d.Store.Endpoint = "https://store" },
 	} {
 		dir, d := t.TempDir(), pair()
