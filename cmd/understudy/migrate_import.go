@@ -43,10 +43,17 @@ func importMigration() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			wanted, kept, err := migrate.KeepOwnChanges(c.Get, there.Get, text)
+			if err != nil {
+				return err
+			}
 			x.client = c
 			x.file = "RabbitMQ's definitions"
-			if err := x.importText(text); err != nil {
+			if err := x.importText(wanted); err != nil {
 				return err
+			}
+			for _, change := range kept {
+				fmt.Fprintln(c.Progress, console.Cell(change+", so it is not imported: make it the same at both brokers"))
 			}
 			if err := removeStale(c, there, text, x.dry); err != nil || bridges == 0 {
 				return err

@@ -41,8 +41,9 @@ type parcel struct {
 	sum    uint64 // a hash of the body
 	id     string // for deduplication at the destination
 
-	expires time.Time // zero unless the source has reported the message's remaining lifetime
-	queue   string    // if set, replaces the queue of a destination that keeps messages unchanged
+	expires     time.Time // zero unless the source has reported the message's remaining lifetime
+	restartsTTL bool      // see Envelope
+	queue       string    // if set, replaces the queue of a destination that keeps messages unchanged
 
 	// The edits that the bridge makes to the message after any conversion, one for each protocol.
 	change091 func(*parcel)

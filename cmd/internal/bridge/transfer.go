@@ -48,12 +48,15 @@ const (
 	Exclusive
 )
 
-// Envelope has the addresses of a message. TransferOptions.Inspect may change Key and ReplyTo.
+// Envelope has the addresses of a message. TransferOptions.Inspect may change Key, ReplyTo and RestartsTTL.
 type Envelope struct {
 	Exchange, Key, ReplyTo string
 	DeadLettered           bool
 	Received               time.Time
 	Bytes                  int // of the body
+	// RestartsTTL keeps the rest of the queue's TTL from becoming the property expiration at RabbitMQ. A consumer that
+	// publishes the message again, as to an error queue, would otherwise lose that copy.
+	RestartsTTL bool
 }
 
 // Transfer moves messages from one queue to another, unchanged. It forwards every delivery at once, and
@@ -170,6 +173,7 @@ func (o *TransferOptions) inspect(ctx context.Context, m *parcel) bool {
 	}
 	forward := o.Inspect(ctx, &e)
 	m.key = e.Key
+	m.restartsTTL = e.RestartsTTL
 	if e.ReplyTo != replyTo {
 		m.edit(func(p *message.Properties) { p.ReplyTo = e.ReplyTo })
 	}

@@ -101,7 +101,7 @@ func (d *destination091) addressUnchanged(m *parcel) error {
 
 // carryLifetime makes the message's remaining lifetime its expiration. An Understudy restores the property.
 func (d *destination091) carryLifetime(m *parcel) {
-	if m.expires.IsZero() {
+	if m.expires.IsZero() || (m.restartsTTL && !d.ours && !message.HasAny(m.properties, message.PropExpiration)) {
 		return
 	}
 	original := ""

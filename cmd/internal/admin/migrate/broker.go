@@ -26,6 +26,9 @@ type broker struct {
 	unlisted error
 }
 
+// builtInExchanges are in each vhost of RabbitMQ, and in no export.
+var builtInExchanges = []string{"amq.direct", "amq.fanout", "amq.headers", "amq.match", "amq.topic", "amq.rabbitmq.trace"}
+
 type overview struct {
 	Version       string  `json:"rabbitmq_version"`
 	Cluster       string  `json:"cluster_name"`

@@ -1,12 +1,15 @@
 package migrate
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge/migration"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge/migration/agreed"
 )
 
 // clusterName is the global parameter by which federation tells brokers apart, so each keeps its own.
@@ -20,30 +23,38 @@ func isBridge(component string) bool {
 // Importable returns those of RabbitMQ's definitions that two brokers can have at once, and the number of
 // shovels and federation upstreams that it has left out.
 func Importable(get Get) (text []byte, bridges int, err error) {
-	var file map[string]json.RawMessage
-	if err := into(get, "/api/definitions", &file); err != nil {
+	if text, err = get("/api/definitions"); err != nil {
 		return nil, 0, err
 	}
-	for _, section := range []string{"parameters", "global_parameters", "queues", "exchanges", "bindings"} {
-		if file[section] == nil {
-			continue
+	text, err = without(text, func(section string, x *fileEntry) bool {
+		if isBridge(x.Component) {
+			bridges++
+			return true
 		}
-		var entries []json.RawMessage
-		if err := json.Unmarshal(file[section], &entries); err != nil {
-			return nil, 0, fmt.Errorf("the section %s of RabbitMQ's definitions is not a list", section)
-		}
-		entries = slices.DeleteFunc(entries, func(entry json.RawMessage) bool {
-			var x struct{ Component, Name, Source, Destination string }
-			_ = json.Unmarshal(entry, &x) // the import reports a malformed entry
-			if isBridge(x.Component) {
-				bridges++
-				return true
-			}
-			return (section == "global_parameters" && x.Name == clusterName) ||
-				slices.ContainsFunc([]string{x.Name, x.Source, x.Destination}, migration.IsScaffolding)
-		})
-		file[section], _ = json.Marshal(entries) // they were decoded from JSON
+		return (section == "global_parameters" && x.Name == clusterName) ||
+			slices.ContainsFunc([]string{x.Name, x.Source, x.Destination}, migration.IsScaffolding)
+	})
+	if err != nil {
+		return nil, 0, fmt.Errorf("RabbitMQ: %w", err)
 	}
-	text, err = json.Marshal(file)
-	return text, bridges, err
+	return text, bridges, nil
+}
+
+// KeepOwnChanges returns the definitions from Importable without those that production has deleted or changed in this
+// cluster, and describes them.
+func KeepOwnChanges(here, there Get, importable []byte) (text []byte, kept []string, err error) {
+	var atRabbitMQ, inCluster api.Definitions
+	var about overview
+	err = cmp.Or(json.Unmarshal(importable, &atRabbitMQ), into(there, "/api/overview", &about), into(here, "/api/definitions", &inCluster))
+	if err != nil {
+		return nil, nil, err
+	}
+	inProduction := func(stored api.Agreed, r *agreed.Record) bool { return stored.Migrating || r.InProduction() }
+	all, err := changesSinceAgreement(here, about.Cluster, &atRabbitMQ, &inCluster, inProduction)
+	if err != nil {
+		return nil, nil, err
+	}
+	w, kept := withhold(all, agreed.CopyHere)
+	text, err = without(importable, w.has)
+	return text, kept, err
 }

@@ -77,14 +77,14 @@ var notCarried = []split{
 		queuesWith(func(q *queue) bool {
 			return q.below("max-length", migration.PrefetchDefault) || q.below("max-length-bytes", 1<<20)
 		}),
-		"a burst can overflow it at its publisher's broker before it is forwarded" + allTogether,
+		"a burst can overflow it at its publisher's broker, and a request can overtake its reply's binding" + allTogether,
 	},
 	{
 		"queue with a short message TTL",
 		queuesWith(func(q *queue) bool { // a retry queue has no consumers
 			return q.below("message-ttl", migration.ShortTTL.Milliseconds()) && (q.Consumers > 0 || !q.has("dead-letter-exchange"))
 		}),
-		"a message can expire at its publisher's broker before it is forwarded" + allTogether,
+		"a message can expire at its publisher's broker, and a request can overtake its reply's binding" + allTogether,
 	},
 	{
 		"queue with a low delivery limit", queuesWith(func(q *queue) bool { return q.below("delivery-limit", deliveryLimitLow+1) }),
@@ -147,13 +147,17 @@ var caveats = []split{
 	{
 		"queue with a message TTL", queuesWith(having("message-ttl")),
 		"RabbitMQ does not reveal a message's age, so a forwarded message's TTL starts again: let retry queues run empty before you finish. " +
-			"At RabbitMQ it gains the property expiration: a consumer that publishes it again must remove that, or the copy expires too",
+			"If the queue dead-letters, start its consumers before finish --back, or its messages gain the property expiration",
 	},
 	{
 		"queue with priorities", queuesWith(having("max-priority")),
 		"a message does not overtake those that have reached the consumer's broker before it is forwarded",
 	},
 	{"queue of the type quorum", queuesWith((*queue).isQuorum), "a forwarded message's count of failed deliveries starts again"},
+	{
+		"queue that dead-letters", queuesWith(having("dead-letter-exchange")),
+		"RabbitMQ 4 starts the counts in x-death again for a forwarded message, so a consumer that limits its retries by them makes more",
+	},
 	{
 		"queue that dead-letters with the original keys",
 		queuesWith(func(q *queue) bool { return q.has("dead-letter-exchange") && !q.has("dead-letter-routing-key") }),

@@ -59,6 +59,16 @@ func (index policyIndex) winner(q *queue, operator bool) compiledPolicy {
 	return compiledPolicy{}
 }
 
+// ofExchange returns the keys that a policy gives an exchange.
+func (index policyIndex) ofExchange(vhost, name string) object {
+	for _, p := range index[vhost] {
+		if !p.operator && slices.Contains([]string{"", "all", "exchanges"}, p.ApplyTo) && p.names.MatchString(name) {
+			return p.Definition
+		}
+	}
+	return nil
+}
+
 // keysFor returns the keys that policies give a queue.
 func (index policyIndex) keysFor(q *queue) object {
 	keys := object{}

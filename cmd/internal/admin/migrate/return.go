@@ -75,6 +75,9 @@ func CheckReturn(here, there Get) (_ *Return, err error) {
 			"RabbitMQ resumes no session and drops no resent message: remove the sidecars")
 	}
 	r.exportAll()
+	if err := r.keepRabbitMQsChanges(here); err != nil {
+		return nil, err
+	}
 	r.findDeleted()
 	for _, x := range r.remarks {
 		*x.list = append(*x.list, finding(some(x.n, x.what, x.such), x.effect))

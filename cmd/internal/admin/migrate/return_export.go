@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge/migration"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge/migration/agreed"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -34,6 +35,26 @@ func (r *returning) exportAll() {
 	r.export.Bindings = adapted(d.Bindings, r.binding)
 	r.findUncoveredPolicies()
 	r.findConflicts()
+}
+
+// keepRabbitMQsChanges removes from the export what RabbitMQ has deleted or changed during a running migration. Without
+// one, RabbitMQ may have been emptied, and needs everything.
+func (r *returning) keepRabbitMQsChanges(here Get) error {
+	migrating := func(stored api.Agreed, _ *agreed.Record) bool { return stored.Migrating }
+	all, err := changesSinceAgreement(here, r.there.Cluster, r.there.definitions, r.here.definitions, migrating)
+	w, changes := withhold(all, agreed.CopyThere)
+	if err != nil || len(w) == 0 {
+		return err
+	}
+	for _, change := range changes {
+		r.Differs = append(r.Differs, finding(change, "it is not exported: make it the same at both brokers"))
+	}
+	text, _ := json.Marshal(r.export) // it was decoded from JSON
+	if text, err = without(text, w.has); err != nil {
+		return err
+	}
+	r.export = api.Definitions{}
+	return json.Unmarshal(text, &r.export)
 }
 
 func adapted[T any](entries []T, adapt func(*T) bool) []T {
@@ -84,7 +105,7 @@ func (r *returning) vhost(v *api.DefinedVhost) bool {
 	v.Fragments = nil
 	v.Tracing = nil
 	v.Metadata = &about
-	for _, name := range []string{"amq.direct", "amq.fanout", "amq.headers", "amq.match", "amq.topic", "amq.rabbitmq.trace"} {
+	for _, name := range builtInExchanges {
 		r.ends[named{v.Name, name}.as(kindExchange)] = true
 	}
 	return true

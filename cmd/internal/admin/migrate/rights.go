@@ -34,11 +34,21 @@ func (b *broker) sourcesOf(vhost string) map[string][]string {
 			toExchange[x.Destination] = append(toExchange[x.Destination], x.Source)
 		}
 	}
-	for _, x := range b.definitions.Exchanges {
+	addAlternate := func(exchange string, arguments object) {
+		const key = "alternate-exchange"
 		var alternate string
-		if x.Vhost == vhost && json.Unmarshal(x.Arguments["alternate-exchange"], &alternate) == nil {
-			toExchange[alternate] = append(toExchange[alternate], x.Name)
+		byPolicy := b.policies.ofExchange(vhost, exchange)[key]
+		if json.Unmarshal(arguments[key], &alternate) == nil || json.Unmarshal(byPolicy, &alternate) == nil {
+			toExchange[alternate] = append(toExchange[alternate], exchange)
 		}
+	}
+	for _, x := range b.definitions.Exchanges {
+		if x.Vhost == vhost {
+			addAlternate(x.Name, x.Arguments)
+		}
+	}
+	for _, name := range builtInExchanges {
+		addAlternate(name, nil)
 	}
 	for name, pending := range toQueue {
 		var all []string
@@ -159,6 +169,14 @@ func (b *broker) missingRights(vhost, user string) (list []Finding) {
 			list = append(list, finding(
 				fmt.Sprintf("user '%s' of --from lacks a permission for '%s', so messages can be stranded", user, names[i]),
 				setPermissions(vhost, user, ".*", ".*", ".*"),
+			))
+		}
+	}
+	for _, p := range b.definitions.TopicPermissions {
+		if p.Vhost == vhost && p.User == user && (p.Read != ".*" || p.Write != ".*") {
+			list = append(list, finding(
+				fmt.Sprintf("user '%s' of --from has a topic permission for '%s', so subscribers here can miss its messages", user, p.Exchange),
+				"rabbitmqctl clear_topic_permissions -p "+safetext.ShellWord(vhost)+" "+safetext.ShellWord(user),
 			))
 		}
 	}

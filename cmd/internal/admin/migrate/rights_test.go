@@ -36,6 +36,13 @@ func TestTheRemedyForARefusedRetryOpensOnlyTheUsersOwnQueues(t *testing.T) {
 	}
 }
 
+func TestARetryIsAlsoCheckedBehindAPolicysAlternateExchange(t *testing.T) {
+	const policy = `,"policies":[{"vhost":"/","name":"p","pattern":"^amq.direct$","definition":{"alternate-exchange":"inner"}}]`
+	if blockers := check(t, withWorker("^amq.direct$", policy)).InTheWay; len(blockers) != 1 {
+		t.Errorf("the blockers are %v", blockers)
+	}
+}
+
 func TestLimitsThatLeaveNoRoomForAMigrationAreNamed(t *testing.T) {
 	for limits, want := range map[string]string{
 		`{"max-connections":5}`: "raise its max-connections", `{"max-queues":1}`: "raise its max-queues",
@@ -49,12 +56,15 @@ func TestLimitsThatLeaveNoRoomForAMigrationAreNamed(t *testing.T) {
 }
 
 func TestTheMigrationsOwnUserNeedsAllPermissions(t *testing.T) {
-	examined, err := Examine(withWorker(".*", "").get)
+	examined, err := Examine(withWorker(".*",
+		`,"topic_permissions":[{"user":"worker","vhost":"/","exchange":"shop","write":".*","read":"^ops"}]`).get)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := fmt.Sprint(examined.Review("/", "worker").Blockers); !strings.Contains(got, "lacks a permission for 'understudy.moved.") {
-		t.Errorf("the blockers are %s", got)
+	for _, want := range []string{"lacks a permission for 'understudy.moved.", "a topic permission for 'shop'"} {
+		if got := fmt.Sprint(examined.Review("/", "worker").Blockers); !strings.Contains(got, want) {
+			t.Errorf("the blockers are %s", got)
+		}
 	}
 }
 

@@ -47,6 +47,8 @@ func Agree(here Admin, there Get, imported []byte, dry bool) (list []Stale, err 
 		if records[vhost], err = agreed.Decode(x.Parts, a.cluster, vhost); err != nil {
 			return nil, fmt.Errorf("vhost '%s': %w", vhost, err)
 		}
+		atRabbitMQ, _ := migration.Objects(&a.there, &a.here, vhost)
+		records[vhost].Adopt(atRabbitMQ)
 		a.inUse[vhost] = a.inUse[vhost] || x.Migrating || records[vhost].InProduction()
 	}
 	for _, p := range a.here.Permissions {

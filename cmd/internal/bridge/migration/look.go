@@ -20,12 +20,12 @@ const lookWait = 2 * surveyWait
 type lookout struct {
 	load  *Load
 	mu    longlock.Mutex
-	begun time.Time // of the last look that has found nothing new
+	begun time.Time // of the last look
 }
 
 // awaitBindings returns once the other broker has the bindings that a broker had at a given time.
 func (p *pair) awaitBindings(ctx context.Context, from side, at time.Time) {
-	if p.last.Load().covers(at) {
+	if s := p.last.Load(); s == nil || s.covers(at) { // a pair without a survey only cleans up
 		return
 	}
 	l := &p.lookouts[from]
@@ -42,10 +42,15 @@ func (p *pair) awaitBindings(ctx context.Context, from side, at time.Time) {
 	l.load.looked(time.Since(begun))
 	known := p.last.Load().at[from].listed
 	unknown := func(b binding) bool { return !known[b] && !isPlumbing(b.Destination) && !isPlumbing(b.Source) }
-	if err == nil && slices.ContainsFunc(bindings, unknown) {
-		p.surveyedAfter(ctx, begun)
+	if (err != nil || slices.ContainsFunc(bindings, unknown)) && !p.surveyedAfter(ctx, begun).covers(at) {
+		p.noteSlowListings(from)
 	}
 	l.begun = begun
+}
+
+func (p *pair) noteSlowListings(at side) {
+	p.notes.add(&p.lookouts[at], fmt.Sprintf("%s lists its bindings too slowly, so a caller there that names a new reply queue "+
+		"only in the request's body can miss replies", p.ends[at].Name))
 }
 
 // awaitBudget reports whether a look is allowed, and is still needed for a message of a given time. Meanwhile the next
@@ -59,8 +64,7 @@ func (p *pair) awaitBudget(l *lookout, from side, at time.Time) bool {
 		case wait == 0:
 			return true
 		case min(wait, p.o.Load.surveyPeriod()) > lookWait || time.Now().After(end):
-			p.notes.add(l, fmt.Sprintf("%s lists its bindings too slowly, so a caller there that names a new reply queue "+
-				"only in the request's body can miss replies", p.ends[from].Name))
+			p.noteSlowListings(from)
 			return false
 		}
 		select {

@@ -33,6 +33,7 @@ func copyAt(s side) agreed.Copy { return agreed.Copy(s) }
 
 func (m *mirror) adjust(s *survey) {
 	m.objects = [2]agreed.Objects{s.at[there].objects(), s.at[here].objects()}
+	m.record.Adopt(m.objects[there])
 	m.forget(s)
 	for _, from := range sides {
 		for _, x := range s.at[from].exchanges {
@@ -54,6 +55,22 @@ func (m *mirror) adjust(s *survey) {
 		}
 	}
 	m.begun = true
+}
+
+// save stores the record, unless no survey has adjusted it.
+func (m *mirror) save(ctx context.Context) {
+	if m.begun {
+		m.saveRecord(ctx, m.record)
+	}
+}
+
+// isLeftByTrial reports whether an object stays in this cluster for now. At RabbitMQ it would collect production's messages.
+func (m *mirror) isLeftByTrial(o agreed.Object, from side, needed bool) bool {
+	if from != here || needed || m.record.Entries[o.Key()].Copy != agreed.OfTrial {
+		return false
+	}
+	m.notes.add(o, o.String()+" is from a trial, so RabbitMQ gets it only once the queue has a consumer here: delete it if it is unused")
+	return true
 }
 
 func (s *survey) hasBothHalves(name string) bool {
@@ -151,6 +168,7 @@ func (m *mirror) adjustQueue(s *survey, from side, q *queue) {
 	// A consumer makes a queue new again, unless it may already have been there at the deletion, or belong to a trial.
 	revived := consumed && (m.idle[q.Name] || (e.Run != m.o.Run && e.Run != agreed.Imported))
 	switch {
+	case m.isLeftByTrial(o, from, needed):
 	case isNew(e, to), needed && (q.temporary() || !q.Durable), revived:
 		m.copyHalf(s, to, q)
 	case orphaned && (q.AutoDelete || !q.Durable):
@@ -219,6 +237,7 @@ func (m *mirror) adjustBinding(s *survey, from side, b binding) {
 			m.record.Entries[o.Key()] = agreed.Entry{There: e.There, Here: e.Here, Copy: agreed.NoCopy, Run: agreed.Unwatched}
 		}
 		delete(m.missing, o)
+	case m.isLeftByTrial(o, from, m.consumed(b.Destination, from)):
 	case isNew(e, to), m.lostByItself(s, from, b, e):
 		if m.bind(s, to, b) {
 			m.copied(o, to)

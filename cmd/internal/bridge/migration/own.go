@@ -74,7 +74,10 @@ func (p *pair) declareOwn(ctx context.Context, id routeID, durable bool) bool {
 // bindOwn gives one of the migration's own queues exactly the wanted bindings.
 func (p *pair) bindOwn(s *survey, at side, name string, wanted map[binding]bool) {
 	for b := range wanted {
-		if !s.at[at].bindings[b] {
+		// The mirror has copied each new lasting exchange, so a missing one was deleted, and must not return.
+		source := s.at[at.other()].exchanges[b.Source]
+		deleted := s.at[at].exchanges[b.Source] == nil && !source.AutoDelete && !strings.HasPrefix(b.Source, "amq.")
+		if !s.at[at].bindings[b] && !deleted {
 			p.bind(s, at, b)
 		}
 	}

@@ -159,7 +159,7 @@ func (p *pair) run(ctx context.Context) error {
 	parting, cancel := p.parting()
 	defer cancel()
 	mirror.deleteUnusedCopies(parting)
-	p.saveRecord(parting, record)
+	mirror.save(parting)
 	return context.Cause(p.ctx)
 }
 

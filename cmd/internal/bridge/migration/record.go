@@ -3,6 +3,7 @@ package migration
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -37,9 +38,33 @@ func (p *pair) loadRecord(ctx context.Context) (r *record, err error) {
 	return r, nil
 }
 
+// markTrialObjects records the queues and their bindings that only this cluster has, so that a later migration does not
+// declare them in production. It reads the record each time, because an import may replace that during a trial.
+func (m *mirror) markTrialObjects(s *survey) {
+	unmarked, atRabbitMQ := s.at[here].objects(), s.at[there].objects()
+	isMarked := func(o agreed.Object, _ agreed.Digest) bool {
+		e := m.record.Entries[o.Key()]
+		return (o.Kind != agreed.Queue && o.DestinationKind != toQueue) || atRabbitMQ[o] != 0 || e.Paired() || e.Copy == agreed.OfTrial
+	}
+	if maps.DeleteFunc(unmarked, isMarked); len(unmarked) == 0 {
+		return
+	}
+	current, err := m.loadRecord(m.ctx)
+	if err != nil {
+		return // the next survey tries again
+	}
+	m.record = current
+	m.record.Adopt(atRabbitMQ)
+	maps.DeleteFunc(unmarked, isMarked)
+	for o, digest := range unmarked {
+		m.record.Entries[o.Key()] = agreed.Entry{Here: digest, Copy: agreed.OfTrial}
+	}
+	m.saveRecord(m.ctx, m.record)
+}
+
 // saveRecord stores the record's changes. A failure does not stop the forwarding.
 func (p *pair) saveRecord(ctx context.Context, r *record) {
-	if r.store == nil || p.o.Mode == api.MigrationTry {
+	if r.store == nil {
 		return
 	}
 	parts := r.Encode(len(r.stored))

@@ -23,14 +23,17 @@ type route struct {
 	demand demand
 	flow   *flow // nil while there is no connection
 	// autoDelete is set for a half that the end of its last consumer deletes.
-	autoDelete [2]bool
-	durable    [2]bool
-	temporary  bool
+	autoDelete  [2]bool
+	durable     [2]bool
+	temporary   bool
+	deadLetters bool
 	// namedAt is the arrival of the last message from the default exchange, in Unix nanoseconds.
 	namedAt atomic.Int64
 	largest atomic.Int64 // the size of the largest message
 	// hurried is set for a queue whose messages must not wait for a look.
-	hurried    atomic.Bool
+	hurried atomic.Bool
+	// delays is set for a queue that dead-letters and has no consumers, so that its TTL is a delay.
+	delays     atomic.Bool
 	ages       ages
 	farCounted time.Time // when the half at RabbitMQ was last counted
 
@@ -122,6 +125,7 @@ func (r *route) count(ctx context.Context) (err error) {
 			return fmt.Errorf("it cannot be counted at %s: %w", r.p.ends[at].Name, err)
 		}
 	}
+	r.delays.Store(r.deadLetters && halves[there].consumers+halves[here].consumers == 0)
 	moved := 0
 	if f != nil {
 		moved = forwarded - f.reported
@@ -170,6 +174,7 @@ func (r *route) noteLimits(at side, q *queue) {
 	r.demand.capacity[at] = q.capacity(size)
 	r.hurried.Store(q.hurried())
 	r.temporary = q.temporary()
+	r.deadLetters = q.Arguments.has("x-dead-letter-exchange") || q.Policy.has("dead-letter-exchange")
 }
 
 func (r *route) countHalf(ctx context.Context, at side) (half, error) {
@@ -341,9 +346,10 @@ func (r *route) transferTo(to side) bridge.TransferOptions {
 		Listed: func(name string) bridge.Listed { return p.last.Load().lookUp(to, name) },
 		Inspect: func(ctx context.Context, e *bridge.Envelope) bool {
 			r.largest.Store(max(r.largest.Load(), int64(e.Bytes), 1))
-			if published := r.ages.next(e.Received); r.home == neither && !r.hurried.Load() {
+			if published := r.ages.next(e.Received); r.mayCarryRequests() {
 				p.awaitBindings(ctx, from, published)
 			}
+			e.RestartsTTL = !r.delays.Load()
 			if e.Exchange == "" {
 				r.namedAt.Store(e.Received.UnixNano())
 			}
@@ -364,6 +370,18 @@ func (r *route) transferTo(to side) bridge.TransferOptions {
 		o.Inspect = func(_ context.Context, e *bridge.Envelope) bool { return p.copies(e) }
 	}
 	return o
+}
+
+// mayCarryRequests reports whether the route's messages wait for a look. A private queue without bindings gets only replies.
+func (r *route) mayCarryRequests() bool {
+	if r.home == neither {
+		return !r.hurried.Load()
+	}
+	s := r.p.last.Load()
+	if s == nil || s.at[r.home].queues[r.name] == nil {
+		return false
+	}
+	return len(s.at[r.home].byQueue[r.name]) > 0
 }
 
 func (r *route) closeFlow() {

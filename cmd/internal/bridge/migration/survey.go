@@ -48,7 +48,7 @@ func (p *pair) keepSurveying(mirror *mirror) {
 		if status := view.update(s, mirror); p.ctx.Err() == nil {
 			p.o.Report(status)
 		}
-		p.saveRecord(p.ctx, mirror.record)
+		mirror.save(p.ctx)
 		task.Sleep(p.ctx, min(max(took, probeGap), surveyInterval))
 		p.o.Load.surveyed(p, took)
 		p.hurry.Sleep(p.ctx, p.o.Load.surveyPeriod()-took)
@@ -61,6 +61,7 @@ func (p *pair) adjust(s *survey, mirror *mirror) map[routeID]bool {
 	switch {
 	case p.o.Mode == api.MigrationTry && s.err == nil:
 		p.adjustTap(s, wanted)
+		mirror.markTrialObjects(s)
 	case p.o.Mode == api.MigrationTry:
 	case s.err == nil:
 		mirror.adjust(s)

@@ -47,6 +47,15 @@ func (d Difference) String() string {
 	return d.Object.String() + " was " + strings.Join(changes, ", and ")
 }
 
+// IsNewerAt reports whether a copy of the other broker's definition would undo a deletion or a change at one broker.
+func (d Difference) IsNewerAt(broker Copy) bool {
+	own, other := d.Here, d.There
+	if broker == CopyThere {
+		own, other = other, own
+	}
+	return own == Deleted || (own == Changed && other == Unchanged)
+}
+
 // Compare returns the differences in the order of their kinds, and records the objects on which the brokers agree.
 func (r *Record) Compare(there, here Objects) (list []Difference) {
 	all := maps.Clone(there)
@@ -83,16 +92,16 @@ func (r *Record) accept(key Key, there, here Digest) {
 // Import records the result of an import. It returns the objects that RabbitMQ has deleted and this cluster still has.
 // Those keep their entries, or a migration would take them for new, and declare them at RabbitMQ again.
 func (r *Record) Import(there, here Objects) (stale []Object) {
-	before := maps.Clone(r.Entries)
+	before, inProduction := maps.Clone(r.Entries), r.InProduction()
 	for _, d := range r.Compare(there, here) {
 		if d.There == Deleted {
 			stale = append(stale, d.Object)
-		} else {
+		} else if !inProduction || !d.IsNewerAt(CopyHere) { // otherwise the import has left it out
 			r.accept(d.Key(), there[d.Object], here[d.Object])
 		}
 	}
 	for key, e := range r.Entries {
-		if !before[key].Paired() {
+		if !before[key].Paired() && e.Copy != OfTrial {
 			e.Copy = CopyHere
 			e.Run = Imported
 			r.Entries[key] = e

@@ -12,11 +12,13 @@ import (
 // Copy names the broker at which an object is only a copy of the other's. The numbers are stored.
 type Copy uint8
 
-// NoCopy means that applications may have declared the object at both brokers.
+// NoCopy means that applications may have declared the object at both brokers. OfTrial means that only this cluster has
+// it, and had it during a trial.
 const (
 	CopyThere Copy = iota
 	CopyHere
 	NoCopy
+	OfTrial
 )
 
 // Run identifies a migration from its start to its stop.
@@ -42,6 +44,27 @@ func (e Entry) Paired() bool { return e.There != 0 && e.Here != 0 }
 type Record struct {
 	origin  string
 	Entries map[Key]Entry
+	foreign map[Key]Entry // stored under another name of the cluster
+}
+
+// Adopt takes over the entries that were stored under another name, if RabbitMQ has any of their queues, exchanges or
+// bindings: it may only have been renamed. It may also be another broker, so nothing is deleted because of them.
+func (r *Record) Adopt(there Objects) {
+	foreign := r.foreign
+	r.foreign = nil
+	if len(foreign) == 0 {
+		return
+	}
+	shared := false
+	for o := range there {
+		shared = shared || (o.Kind.Topology() && foreign[o.Key()].Paired())
+	}
+	for key, e := range foreign {
+		if _, known := r.Entries[key]; shared && !known {
+			e.Run = Unwatched
+			r.Entries[key] = e
+		}
+	}
 }
 
 // InProduction reports whether a migration has run, so that applications may rely on this cluster's objects.
@@ -62,22 +85,23 @@ const (
 
 var errDamaged = errors.New("the stored record of the agreed definitions is damaged")
 
-// Decode returns the record for a vhost of a RabbitMQ cluster. It is empty if the parts are those of another, whose objects
-// would otherwise all seem deleted.
+// Decode returns the record for a vhost of a RabbitMQ cluster. The parts of another wait for Adopt, because their
+// objects would otherwise all seem deleted.
 func Decode(parts []api.AgreedPart, cluster, vhost string) (*Record, error) {
-	r := &Record{origin: cluster + "\x00" + vhost, Entries: map[Key]Entry{}}
+	r := &Record{origin: cluster + "\x00" + vhost, Entries: map[Key]Entry{}, foreign: map[Key]Entry{}}
 	number := binary.LittleEndian
 	for _, part := range parts {
 		if len(part.Entries)%entryBytes != 0 {
 			return nil, errDamaged
 		}
+		entries := r.Entries
 		if part.Origin != r.origin {
-			continue
+			entries = r.foreign
 		}
 		for b := range slices.Chunk(part.Entries, entryBytes) {
-			r.Entries[Key{Kind(b[0]), number.Uint64(b[1:])}] = Entry{
+			entries[Key{Kind(b[0]), number.Uint64(b[1:])}] = Entry{
 				There: Digest(number.Uint32(b[9:])), Here: Digest(number.Uint32(b[13:])),
-				Copy: min(Copy(b[17]), NoCopy), Run: Run(number.Uint32(b[18:])),
+				Copy: min(Copy(b[17]), OfTrial), Run: Run(number.Uint32(b[18:])),
 			}
 		}
 	}

@@ -51,11 +51,13 @@ func (b *broker) restored() *broker {
 func TestARestoredClusterLeavesRabbitMQAloneUntilItsMigrationIsStartedAgain(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		s := &scene{t, startBroker(t), startPrimary(t)}
-		production := s.there.client().durable("jobs", nil).fill("", "jobs", 30)
+		production := s.there.client().durable("jobs", nil).fill("", "jobs", 30).durable("gone", nil)
 		subscriber := s.here.client()
 		subscriber.bind(subscriber.temporary("news", true), "amq.fanout", "")
 		s.move()
+		time.Sleep(2 * delay)
 		spare, successor := &scene{t, s.there, s.here.restored()}, &scene{t, s.there, s.here.restored()}
+		s.there.deleteAll([]string{"queues/%2F/gone"})
 		nodetest.Stop(t, s.here.Node)
 		in := successor.here.client().consume("jobs", 0)
 		successor.here.await("/api/problems", "restored from a backup", true)
@@ -65,6 +67,7 @@ func TestARestoredClusterLeavesRabbitMQAloneUntilItsMigrationIsStartedAgain(t *t
 		}
 		successor.move()
 		expect(t, in, "", "jobs", 30)
+		s.there.want("/api/queues", "gone", false)
 	})
 }
 
@@ -79,9 +82,12 @@ func TestAPromotedStandbyContinuesTheMigration(t *testing.T) {
 		s.there.client().durable("jobs", nil).fill("", "jobs", 30)
 		const session = "mqtt-subscription-lampqos1" // it has a proxy, and outlasts the failover
 		s.here.client().durable(session, nil).bind(session, "amq.fanout", "")
+		s.there.client().durable("gone", nil)
 		s.move()
-		standby.await("/api/queues", `"jobs"`, true)
+		standby.await("/api/queues", `"gone"`, true)
+		time.Sleep(2 * delay)
 		nodetest.Stop(t, s.here.Node)
+		s.there.deleteAll([]string{"queues/%2F/gone"})
 		s.there.client().fill("amq.fanout", "k", 5)
 		time.Sleep(delay)
 		if s.there.shows("/api/connections", "understudy migration") {
@@ -91,14 +97,17 @@ func TestAPromotedStandbyContinuesTheMigration(t *testing.T) {
 		nodetest.Ready(t, standby.Node)
 		expect(t, standby.client().consume("jobs", 0), "", "jobs", 30)
 		expect(t, standby.client().consume(session, 0), "amq.fanout", "k", 5)
+		s.there.want("/api/queues", "gone", false)
 	})
 }
 
 func TestAMigrationFollowsItsVhostToAnotherGroup(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		s := &scene{t, startBroker(t), startBroker(t, twoGroups)}
-		s.there.client().durable("jobs", nil).fill("", "jobs", 30)
+		s.there.client().durable("jobs", nil).fill("", "jobs", 30).durable("gone", nil)
 		s.move()
+		time.Sleep(2 * delay)
+		s.there.deleteAll([]string{"queues/%2F/gone"})
 		before, _ := s.here.VhostHome("/")
 		nodetest.Call(t, s.here, "POST", "/api/vhosts/%2F/move", fmt.Sprintf(`{"to_group":%d}`, 3-before.Group), 204)
 		nodetest.Eventually(t, "the vhost has moved", func() bool {
@@ -106,6 +115,7 @@ func TestAMigrationFollowsItsVhostToAnotherGroup(t *testing.T) {
 			return v.Group != before.Group && !v.Relocation.Moving
 		})
 		expect(t, s.here.client().consume("jobs", 0), "", "jobs", 30)
+		s.there.want("/api/queues", "gone", false)
 	})
 }
 

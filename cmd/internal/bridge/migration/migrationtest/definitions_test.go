@@ -3,9 +3,12 @@ package migrationtest
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin/migrate"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -20,10 +23,12 @@ const settled = 15 * time.Second
 // importAll runs `migrate import`, and returns its report on stale objects.
 func (s *scene) importAll() string {
 	s.t.Helper()
-	get := func(path string) ([]byte, error) { return s.there.request("GET", path, "") }
+	get := s.there.get
 	text, _, err := migrate.Importable(get)
 	must(s.t, err)
-	nodetest.Call(s.t, s.here, "POST", "/api/definitions", string(text), 204)
+	wanted, _, err := migrate.KeepOwnChanges(s.here.get, get, text)
+	must(s.t, err)
+	nodetest.Call(s.t, s.here, "POST", "/api/definitions", string(wanted), 204)
 	stale, err := migrate.Agree(func(method, path string, body any) ([]byte, error) {
 		text, _ := json.Marshal(body)
 		return s.here.request(method, path, string(text))
@@ -31,6 +36,18 @@ func (s *scene) importAll() string {
 	must(s.t, err)
 	return fmt.Sprint(stale)
 }
+
+// exportAll runs `migrate return export`, and imports the file at RabbitMQ.
+func (s *scene) exportAll() {
+	s.t.Helper()
+	r, err := migrate.CheckReturn(s.here.get, s.there.get)
+	must(s.t, err)
+	text, err := r.Definitions()
+	must(s.t, err)
+	nodetest.Call(s.t, s.there, "POST", "/api/definitions", string(text), 204)
+}
+
+func (b *broker) get(path string) ([]byte, error) { return b.request("GET", path, "") }
 
 func (b *broker) restart() {
 	nodetest.Stop(b.t, b.Node)
@@ -97,6 +114,106 @@ func TestNothingThatProductionHasDeletedReturns(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestACopyOfTheDefinitionsUndoesNothingAtItsDestination(t *testing.T) {
+	for _, way := range []string{"import", "import after the stop", "export"} {
+		t.Run(way, func(t *testing.T) {
+			simulate(t, func(t *testing.T, s *scene) {
+				deletions := s.deployment()
+				s.there.deleteAll(deletions[1:2]) // a temporary queue does return
+				deletions = slices.Delete(deletions, 1, 2)
+				nodetest.NewUser(t, s.there, "leaked", ".*", ".*", ".*")
+				s.importAll()
+				s.move()
+				time.Sleep(settled)
+				destination, source, copyAll := s.here, s.there, func() { s.importAll() }
+				if way == "export" {
+					destination, source, copyAll = s.there, s.here, s.exportAll
+				}
+				if way == "import after the stop" {
+					s.stop()
+				}
+				destination.deleteAll(deletions)
+				nodetest.Call(t, destination, "PUT", "/api/users/leaked", `{"password":"a new password","tags":"management"}`, 204)
+				nodetest.Call(t, source, "PUT", "/api/policies/%2F/added", `{"pattern":"^y","definition":{"max-length":5}}`, 201)
+				for range 2 {
+					copyAll()
+					s.move()
+					time.Sleep(3 * settled)
+				}
+				destination.want("/api/definitions", "gone-", false)
+				destination.want("/api/policies", "added", true)
+				if status, _ := nodetest.Request(t, destination, "leaked:a new password", "GET", "/api/whoami", ""); status != 200 {
+					t.Errorf("the new password gets %d", status)
+				}
+			})
+		})
+	}
+}
+
+func TestARenamedRabbitMQKeepsItsDeletions(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		deletions := s.deployment()
+		s.importAll()
+		s.there.deleteAll(deletions)
+		nodetest.Call(t, s.there, "PUT", "/api/cluster-name", `{"name":"legacy"}`, 204)
+		if report := s.importAll(); !strings.Contains(report, "gone-user") {
+			t.Errorf("the import reports %s", report)
+		}
+		s.move()
+		time.Sleep(settled)
+		s.there.want("/api/definitions", "gone-", false)
+	})
+}
+
+func TestASubscriberDoesNotBringADeletedExchangeBack(t *testing.T) {
+	simulate(t, func(_ *testing.T, s *scene) {
+		s.deployment()
+		s.importAll()
+		s.move()
+		subscriber := s.here.client()
+		subscriber.bind(subscriber.temporary("", true), "gone-exchange", "#")
+		s.there.await("/api/bindings", "gone-exchange", true)
+		s.there.deleteAll([]string{"exchanges/%2F/gone-exchange"})
+		time.Sleep(settled)
+		s.there.want("/api/exchanges", "gone-exchange", false)
+	})
+}
+
+func TestATrialsAdditionsReachProductionOnlyWithAConsumer(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		s.deployment()
+		s.importAll()
+		s.begin(api.NewMigration{Mode: api.MigrationTry})
+		c := s.here.client().durable("trial-queue", nil).bind("trial-queue", "amq.topic", "#").bind("billing", "amq.direct", "trial-key")
+		time.Sleep(delay)
+		s.setMode(api.MigrationTried)
+		s.here.await("/api/migrations", "vhost", false)
+		s.importAll()
+		s.move()
+		time.Sleep(settled)
+		s.there.want("/api/definitions", "trial-", false)
+		s.here.want("/api/migrations", "queue 'trial-queue' is from a trial", true)
+		all, billing := c.consume("trial-queue", 0), c.consume("billing", 0)
+		time.Sleep(2 * delay)
+		s.there.client().fill("amq.topic", "k", 3).fill("amq.direct", "trial-key", 3)
+		expect(t, all, "amq.topic", "k", 3)
+		expect(t, billing, "amq.direct", "trial-key", 3)
+	})
+}
+
+func TestAnUnbindOfAnExpiringQueueIsNotUndone(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		production := s.there.client().durable("jobs", amqp.Table{"x-expires": 86_400_000}).bind("jobs", "amq.direct", "gone-key")
+		s.move()
+		s.here.await("/api/bindings", "gone-key", true)
+		s.here.client().consume("jobs", 0)
+		time.Sleep(delay)
+		must(t, production.QueueUnbind("jobs", "gone-key", "amq.direct", nil))
+		time.Sleep(settled)
+		s.there.want("/api/bindings", "gone-key", false)
+	})
 }
 
 func TestAnImportKeepsMessagesAndWhateverMayServeProductionHere(t *testing.T) {

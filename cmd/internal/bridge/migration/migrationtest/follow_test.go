@@ -96,8 +96,7 @@ func TestTheReturnCheckDoesNotTakeBridgesForSidecars(t *testing.T) {
 			`{"value":{"src-uri":"amqp://","src-queue":"a","dest-uri":"amqp://","dest-queue":"b"}}`, 201)
 		s.here.await("/api/sessions", "migration-", true)
 		s.here.await("/api/sessions", "bridge-", true)
-		get := func(path string) ([]byte, error) { return s.here.request("GET", path, "") }
-		r, err := migrate.CheckReturn(get, get)
+		r, err := migrate.CheckReturn(s.here.get, s.here.get)
 		must(t, err)
 		if strings.Contains(fmt.Sprint(r.Differs), "sidecars") {
 			t.Error(r.Differs)

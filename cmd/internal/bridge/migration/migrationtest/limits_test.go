@@ -77,22 +77,32 @@ func TestAMigrationTakesNoneOfThisClustersConnections(t *testing.T) {
 
 // The caller names its reply exchange or key only in the body, as MassTransit does.
 func TestAFirstRequestDoesNotOvertakeTheBindingOfItsReply(t *testing.T) {
-	simulate(t, func(t *testing.T, s *scene) {
-		s.move()
-		s.bothWays(func(home, away *broker) {
-			caller, responder := home.client().durable("service", nil), away.client().durable("service", nil)
-			requests := responder.consume("service", 0)
-			time.Sleep(2 * delay)
-			for i := range 10 {
-				key, inbox := fmt.Sprint("caller-", home == s.here, i), caller.temporary("", true)
-				replies := caller.bind(inbox, "amq.direct", key).consume(inbox, 0)
-				must(t, caller.Publish("", "service", false, false, amqp.Publishing{Body: []byte(key)}))
-				responder.fill("amq.direct", string(next(t, requests).Body), 1)
-				next(t, replies)
-			}
-			responder.leave()
+	for name, c := range map[string]struct {
+		exclusive bool
+		replyTo   string
+	}{"a work queue": {}, "an exclusive responder": {exclusive: true}, "a known reply_to": {replyTo: "service"}} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, s *scene) {
+				s.move()
+				s.bothWays(func(home, away *broker) {
+					caller, responder, service := home.client(), away.client().durable("service", nil), "service"
+					if c.exclusive {
+						service = responder.temporary("", true)
+					}
+					requests := responder.bind(service, "amq.topic", "call").consume(service, 0)
+					time.Sleep(2 * delay)
+					for i := range 10 {
+						key, inbox := fmt.Sprint("caller-", home == s.here, i), caller.temporary("", true)
+						replies := caller.bind(inbox, "amq.direct", key).consume(inbox, 0)
+						must(t, caller.Publish("amq.topic", "call", false, false, amqp.Publishing{Body: []byte(key), ReplyTo: c.replyTo}))
+						responder.fill("amq.direct", string(next(t, requests).Body), 1)
+						next(t, replies)
+					}
+					responder.leave()
+				})
+			})
 		})
-	})
+	}
 }
 
 func TestTheStatusNamesAUserWhoseRetriesWouldBeRefused(t *testing.T) {
