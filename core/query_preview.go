@@ -44,6 +44,7 @@ func (m *Machine) Preview(q PreviewRequest) (p Preview) {
 	if waits && m.basisFloor == 0 { // a machine that was just loaded does not know how new its state is
 		return p
 	}
+	// A fenced cluster's state may be outdated, and a deferred command would change the answer before the client uses it.
 	serves := m.link.Role != RoleStandby && !m.link.Fence.Holds()
 	if !p.Supported || !serves || v.suspended() || len(v.deferred) > 0 {
 		return p

@@ -180,6 +180,7 @@ func (m *Machine) expireLane(q *queue, lane *ready.List, spare bool) bool {
 		if !m.isExpired(q, &r, spare) {
 			return true
 		}
+		// Paused letters could exhaust the memory, and one that expired after the horizon would pass earlier timers.
 		waits := q.lettersPaused() || (m.horizon != 0 && q.expiresAt(&r) > m.horizon)
 		if !m.mayExpire(q) || (waits && !spare) {
 			return false

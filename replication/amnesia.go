@@ -192,7 +192,10 @@ func (a *amnesia) bounds(view testimony) (floor logEnd, term uint64) {
 		if view.members.votes(id) || (!view.leads && view.members.member(id)) {
 			term = max(term, t.term)
 		}
-		if !view.leads && t.hasReplica() && (view.members.votes(id) || t.members.votes(id)) && floor.before(t.end) {
+		// Without a leader, any voter's log may have committed entries that this replica has lost. A lower floor would
+		// let it vote for a candidate without them.
+		mayVote := view.members.votes(id) || t.members.votes(id)
+		if !view.leads && t.hasReplica() && mayVote && floor.before(t.end) {
 			floor = t.end
 		}
 	}

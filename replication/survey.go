@@ -33,7 +33,10 @@ func (g *Group) tickSurvey() {
 		return
 	}
 	best, waiting := g.surveyResult()
-	if (!waiting && !g.logEnd().before(best)) || g.ticks >= uint64(surveyTimeouts*g.env.opts.ElectionTicks) {
+	// A replica that is behind must not vote yet: it could elect a leader without the entries that its own disk has erased.
+	isLongest := !waiting && !g.logEnd().before(best)
+	timedOut := g.ticks >= uint64(surveyTimeouts*g.env.opts.ElectionTicks)
+	if isLongest || timedOut {
 		g.survey = nil
 		if g.leader == 0 {
 			g.stand(0)

@@ -65,6 +65,8 @@ func (x *nodes) fits(w wish, n *node, announced string) bool {
 	if x.known == "" {
 		return true
 	}
+	// Only an address that the operator has configured may lead to a new deployment. A learned one may now be a
+	// stranger's, which would get the password.
 	return announced == x.target() && (n.configured || announced == x.known)
 }
 

@@ -88,6 +88,8 @@ func (c *conn) mayMissResults() bool {
 		others--
 	}
 	c.followResults()
+	// A job's result may have gone through another connection. If the standby repeated the job's acknowledgement
+	// without that result, both would be lost.
 	elsewhere := others > 0 || c.mark.Replicated < c.results.repeated.end
 	return c.mark.Replicated < c.results.dropped.end || (elsewhere && !c.channels.commitResults())
 }
@@ -107,6 +109,7 @@ func (s *Sidecar) awaitRepeats(vhost string, promoted generation) {
 	})
 }
 
+// repeats reports whether the connection has publishes that a promoted standby has yet to get again.
 func (c *conn) repeats(promoted generation) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

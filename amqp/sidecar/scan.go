@@ -224,7 +224,10 @@ func (c *conn) takeMark(l *link, x *scan, frames []byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	m := &x.mark
-	if m.Read > l.sent || m.Stored > m.Read || m.Replicated > m.Stored || m.Answered > c.in.end || m.Received < c.mark.Received {
+	// The sidecar drops input by these offsets, so one that is too high would lose publishes that no node has.
+	overstates := m.Read > l.sent || m.Stored > m.Read || m.Replicated > m.Stored || m.Answered > c.in.end
+	// A count that falls would make the next node repeat deliveries.
+	if overstates || m.Received < c.mark.Received {
 		return c.badNode(l, "an impossible mark")
 	}
 	if m.Read > c.mark.Read || m.Stored > c.mark.Stored {

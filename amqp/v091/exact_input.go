@@ -68,8 +68,11 @@ func (x *exactInput) mayAnswerEarly() bool {
 	a := &x.applied
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	// An early answer is in no transcript. If it passed a logged reply, the next node could not tell which the client has.
 	caughtUp := a.stored >= x.logged && x.receipt.Received >= a.last && x.early.reply == nil
-	return a.answersEarly && caughtUp && !x.recovering && x.redo == nil
+	// The client has the replies to repeated requests already, and would take another for that of its next request.
+	repeats := x.recovering || x.redo != nil
+	return a.answersEarly && caughtUp && !repeats
 }
 
 // exactFrame handles a frame of an exact session. last says that no further input has arrived.

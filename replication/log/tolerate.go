@@ -144,7 +144,9 @@ func (l *Log) passInvalid(s *scanner, synced bool) (more bool, err error) {
 	if s.badBlock {
 		cause.Reason = damage.ErrBadBlock.Error()
 	}
-	if correctable := bad.oneBit && l.o.Tolerance != nil && l.o.Tolerance.CorrectsBits; !synced && !correctable {
+	// Records behind a torn write were never acknowledged, and reading on would bring them back after a gap.
+	correctable := bad.oneBit && l.o.Tolerance != nil && l.o.Tolerance.CorrectsBits
+	if !synced && !correctable {
 		if s.badBlock { // it would pass for a torn write, although it may hide acknowledged records
 			l.loss = Loss{Cause: cause, End: true}
 		}

@@ -21,7 +21,9 @@ func (x *Gate) StandbyHas(id, basis uint64) (waits, has bool) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.link.Confirms == entry.GateOff && !g.link.Guard.Holds() && !g.unknown {
+	// Under a guard, or while the mode is unknown, a standby may take over without what the answer has revealed.
+	mayWait := g.link.Confirms != entry.GateOff || g.link.Guard.Holds() || g.unknown
+	if !mayWait {
 		return false, false
 	}
 	// A barrier that passed before the gate's last change does not show that the standby has the session's publishes.

@@ -137,6 +137,7 @@ func (e Evidence) holds(loss Loss, group, id uint64) error {
 	switch c, answered := e.answers[id]; {
 	case !answered:
 		return silentNode(id)
+	// A damaged voter may be about to give up its replica too. Two that counted on each other would leave no majority.
 	case !c.of(group).HasLog, loss == Replica && c.Damaged && !e.waitsForThisNode(id):
 		return unsoundNode(id)
 	}

@@ -181,6 +181,8 @@ func decideStandby(s *Site, n *Node, now Time) Action {
 	case st.Bid != 0:
 		return Action{}
 	case silent && !awaitsReturn && n.reaches(s, now) && obstacle(s, r) == "":
+		// The bid is stored before the witness is written. After a crash between the two, the next leader would otherwise
+		// not know that the record may already name this site.
 		return save(s, func(st *State) {
 			st.Bid = r.Seq
 			st.Seen = r

@@ -40,7 +40,8 @@ func checkTarget(d wire.Drain, holds []replication.Hold, level uint64) error {
 	return nil
 }
 
-// passedOver reports whether this standby's primary is fenced in favour of another standby.
+// passedOver reports whether this standby's primary is fenced in favour of another standby. Every standby replays that
+// fence, and there would be two primaries if each took it for its own permission.
 func (s *Site) passedOver() bool {
 	fence, own := s.groups.Link(groups.System).SourceFence, s.o.Node.ClusterID()
 	replaced := fence.By.Number > 0 && fence.By.Cluster != own
