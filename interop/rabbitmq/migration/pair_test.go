@@ -25,6 +25,8 @@ func testAll(t *testing.T, rabbit *harness.RabbitMQ) {
 	t.Run("a trial takes nothing", b.trialTakesNothing)
 	t.Run("applications move in random orders", b.applicationsMove)
 	t.Run("interruptions lose nothing", b.interruptionsLoseNothing)
+	t.Run("an expiring queue outlasts a busy consumer", b.expiringQueueOutlastsABusyConsumer)
+	t.Run("a job gains no expiration", b.jobGainsNoExpiration)
 	t.Run("an auto-delete queue outlasts a kill", b.autoDeleteQueueOutlastsAKill)
 	t.Run("an auto-delete queue outlasts a restart", b.autoDeleteQueueOutlastsARestart)
 	t.Run("an auto-delete queue outlasts a change of mode", b.autoDeleteQueueOutlastsAModeChange)

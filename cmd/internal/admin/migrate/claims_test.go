@@ -51,13 +51,15 @@ func TestEachUsageIsNamedOnlyIfItIsInUse(t *testing.T) {
 	}
 	a := with(answers{
 		"/api/queues": `[{"name":"s","type":"stream"},{"name":"federation: x","exclusive":true},
+			{"name":"brief","durable":true,"consumers":1,"arguments":{"x-expires":20000}},
 			{"name":"shared","auto_delete":true,"consumers":2},{"name":"q","vhost":"/","type":"quorum",
 			"durable":true,"auto_delete":true,"consumers":2,"message_stats":{"get":1},
 			"arguments":{"x-single-active-consumer":true,"x-max-priority":2,"x-message-deduplication":true,"x-dead-letter-exchange":""}}]`,
 		"/api/consumers":   `[{"queue":{"name":"q"},"exclusive":true,"arguments":[]},{"arguments":{"x-priority":-1}}]`,
 		"/api/connections": `[{"protocol":"AMQP 1-0"},{"protocol":"Web MQTT 5-0"}]`,
-		"/api/definitions": `{"exchanges":[{"type":"x-delayed-message"},{"type":"x-message-deduplication"},{"type":"x-modulus-hash"}],
-			"queues":[{"name":"q","vhost":"/"}],"bindings":[{"source":"amq.rabbitmq.event"}],
+		"/api/definitions": `{"exchanges":[{"type":"x-delayed-message"},{"type":"x-message-deduplication"},{"type":"x-modulus-hash"},
+			{"name":"events","auto_delete":true}],
+			"queues":[{"name":"q","vhost":"/"}],"bindings":[{"source":"amq.rabbitmq.event","arguments":{"price":1.15}}],
 			"policies":[{"vhost":"/","name":"p","pattern":"^q","definition":{"message-ttl":1,"max-length":1,"delivery-limit":1,
 			"overflow":"reject-publish"}}]}`,
 	})

@@ -1,10 +1,12 @@
 package migrate
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
@@ -37,7 +39,32 @@ func Importable(get Get) (text []byte, bridges int, err error) {
 	if err != nil {
 		return nil, 0, fmt.Errorf("RabbitMQ: %w", err)
 	}
-	return text, bridges, nil
+	return withVoids(text), bridges, nil
+}
+
+// withVoids restores the void arguments of a valid file's bindings, which would otherwise match only a text.
+func withVoids(text []byte) []byte {
+	var file object
+	var bindings []object
+	void := strconv.Quote(migration.Void)
+	if !bytes.Contains(text, []byte(void)) || json.Unmarshal(text, &file) != nil || json.Unmarshal(file["bindings"], &bindings) != nil {
+		return text
+	}
+	for _, b := range bindings {
+		var arguments object
+		if json.Unmarshal(b["arguments"], &arguments) != nil {
+			continue
+		}
+		for key, value := range arguments {
+			if string(value) == void {
+				arguments[key] = json.RawMessage("null")
+			}
+		}
+		b["arguments"], _ = json.Marshal(arguments) // all of these were decoded from JSON
+	}
+	file["bindings"], _ = json.Marshal(bindings)
+	text, _ = json.Marshal(file)
+	return text
 }
 
 // KeepOwnChanges returns the definitions from Importable without those that production has deleted or changed in this

@@ -1,10 +1,14 @@
 package migrate
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -28,6 +32,8 @@ const (
 
 	// deliveryLimitLow is the highest limit that the interruptions of a migration are likely to reach.
 	deliveryLimitLow = 3
+	// expiryShort is the x-expires below which an interruption of a migration may outlast a queue.
+	expiryShort = 24 * time.Hour
 	// namesShown is the number of objects that a finding's text names.
 	namesShown = 10
 )
@@ -64,6 +70,23 @@ var notCarried = []split{
 			return q.AutoDelete && q.Durable && !q.Exclusive && (q.Consumers > 1 || !migration.IsGenerated(q.Name))
 		}),
 		"a broker deletes its part when its last consumer leaves, as with Dapr's deletedWhenUnused: " + migration.AutoDeleteAdvice,
+	},
+	{
+		"exchange that is auto-delete",
+		exchangesWith(func(x *api.DefinedExchange) bool { return bool(x.AutoDelete) && !migration.IsGenerated(x.Name) }),
+		"it ends at a broker without subscribers whenever the migration is interrupted, and its publishers there get an error: " +
+			"move them together with the subscribers",
+	},
+	{
+		"queue that is durable and expires within a day",
+		queuesWith(func(q *queue) bool { // a retry queue has no consumers
+			return q.Durable && !q.AutoDelete && !q.Exclusive && q.Consumers > 0 && q.below("expires", expiryShort.Milliseconds())
+		}),
+		"its part at a broker without consumers ends, with the messages, if the migration is interrupted for that long" + allTogether,
+	},
+	{
+		"binding with a fractional argument", fractionalBindings,
+		"RabbitMQ's API does not show a decimal's value, so the copy may not match: move its publishers and consumers together",
 	},
 	{
 		"queue that is read with basic.get",
@@ -249,6 +272,16 @@ func reportBindings(b *broker) []string {
 	return namesOf(b.definitions.Bindings,
 		func(x *api.DefinedBinding) bool { return strings.HasPrefix(x.Source, "amq.rabbitmq.") },
 		func(x *api.DefinedBinding) string { return bindingName(x).String() })
+}
+
+func fractionalBindings(b *broker) []string {
+	hasFraction := func(x *api.DefinedBinding) bool {
+		return slices.ContainsFunc(slices.Collect(maps.Values(x.Arguments)), func(value json.RawMessage) bool {
+			_, err := strconv.ParseFloat(string(value), 64)
+			return err == nil && bytes.Contains(value, []byte("."))
+		})
+	}
+	return namesOf(b.definitions.Bindings, hasFraction, func(x *api.DefinedBinding) string { return bindingName(x).String() })
 }
 
 func clientsOfProtocol(protocol string) func(*broker) []string {

@@ -38,11 +38,25 @@ func (r *returning) exportAll() {
 }
 
 // keepRabbitMQsChanges removes from the export what RabbitMQ has deleted or changed during a running migration. Without
-// one, RabbitMQ may have been emptied, and needs everything.
+// one, RabbitMQ may have been emptied, and needs everything, so its changes are only named.
 func (r *returning) keepRabbitMQsChanges(here Get) error {
-	migrating := func(stored api.Agreed, _ *agreed.Record) bool { return stored.Migrating }
-	all, err := changesSinceAgreement(here, r.there.Cluster, r.there.definitions, r.here.definitions, migrating)
-	w, changes := withhold(all, agreed.CopyThere)
+	changed := func(migrating bool) (withheld, []string, error) {
+		selected := func(stored api.Agreed, _ *agreed.Record) bool { return stored.Migrating == migrating }
+		all, err := changesSinceAgreement(here, r.there.Cluster, r.there.definitions, r.here.definitions, selected)
+		w, changes := withhold(all, agreed.CopyThere)
+		return w, changes, err
+	}
+	_, undone, err := changed(false)
+	if err != nil {
+		return err
+	}
+	if len(undone) > 0 {
+		r.Differs = append(r.Differs, Finding{
+			some(len(undone), "change at RabbitMQ that the export undoes", undone[0]),
+			"to keep such a change, make it here too before the export: --json lists them all", undone,
+		})
+	}
+	w, changes, err := changed(true)
 	if err != nil || len(w) == 0 {
 		return err
 	}

@@ -73,3 +73,10 @@ func TestWithoutStatisticsAClientIsNoBlocker(t *testing.T) {
 		t.Errorf("the blockers are %v", r.InTheWay)
 	}
 }
+
+func TestAnImportRestoresAVoidArgument(t *testing.T) {
+	text, _, err := Importable(defining(`"bindings":[{"source":"h","routing_key":"undefined","arguments":{"k":"undefined"}}]`).get)
+	if want := `{"bindings":[{"arguments":{"k":null},"routing_key":"undefined","source":"h"}]}`; err != nil || string(text) != want {
+		t.Errorf("%s, %v", text, err)
+	}
+}

@@ -84,7 +84,7 @@ func (s *Service) SetMigration(ctx context.Context, by, vhost string, x api.NewM
 		return err
 	}
 	if slices.Contains(trialModes, x.Mode) && !slices.Contains(trialModes, old.Mode) {
-		if err := s.requireEmpty(ctx, vhost); err != nil {
+		if err := cmp.Or(s.requireEmpty(ctx, vhost), s.requireUnused(ctx, vhost)); err != nil {
 			return err
 		}
 	}
@@ -142,6 +142,20 @@ func (s *Service) requireEmpty(ctx context.Context, vhost string) error {
 			"remove them, or select another vhost with --vhosts", vhost, n)
 	}
 	return err
+}
+
+// requireUnused refuses a trial in a vhost that has moved here. Its real messages would be purged with the copies.
+func (s *Service) requireUnused(ctx context.Context, vhost string) error {
+	parts, err := records{s.o.Cluster, vhost}.Load(ctx)
+	if err != nil {
+		return api.Unavailable{Err: err}
+	}
+	isClient := func(c api.Connection) bool { return c.Vhost == vhost }
+	if agreed.WasMigrated(parts) && slices.ContainsFunc(s.o.Cluster.Connections(ctx), isClient) {
+		return fmt.Errorf("vhost '%s' has had a migration and has clients here, whose messages a trial would mix with copies: "+
+			"select the other vhosts with --vhosts", vhost)
+	}
+	return nil
 }
 
 func (s *Service) own() (rows []api.Migration) {

@@ -27,10 +27,11 @@ type Listing string
 const (
 	Queues Listing = "/api/queues/VHOST?enable_queue_totals=true&columns=name,type,state,durable,auto_delete,exclusive,arguments," +
 		"effective_policy_definition,consumers,messages,messages_ready,message_bytes_ready"
-	Exchanges  Listing = "/api/exchanges/VHOST?columns=name,type,durable,auto_delete,internal,arguments,messages_delayed"
+	Exchanges  Listing = "/api/exchanges/VHOST?columns=name,type,durable,auto_delete,internal,arguments,policy,messages_delayed"
 	Bindings   Listing = "/api/bindings/VHOST"
 	Clients    Listing = "/api/connections?columns=name,vhost,user,protocol,client_properties"
 	Parameters Listing = "/api/parameters?columns=vhost,component,name"
+	Policies   Listing = "/api/policies/VHOST"
 	Nodes      Listing = "/api/nodes?columns=name,running"
 )
 
@@ -55,6 +56,9 @@ func (c Catalog) read(ctx context.Context, l Listing, rows any) error {
 // table is an AMQP table as JSON with sorted keys, or "" if it is empty. Equal tables have equal texts.
 type table string
 
+// Void is the text that RabbitMQ's API has for a void argument, with which a binding matches a header's presence.
+const Void = "undefined"
+
 // UnmarshalJSON implements json.Unmarshaler. RabbitMQ writes some empty tables as [].
 func (t *table) UnmarshalJSON(text []byte) error {
 	var object map[string]any
@@ -62,6 +66,11 @@ func (t *table) UnmarshalJSON(text []byte) error {
 	d.UseNumber()
 	if len(text) <= len("{}") || d.Decode(&object) != nil || len(object) == 0 {
 		return nil
+	}
+	for key, value := range object {
+		if value == Void {
+			object[key] = nil
+		}
 	}
 	sorted, err := json.Marshal(object)
 	*t = table(sorted)
@@ -120,7 +129,8 @@ type exchange struct {
 	Durable, Internal bool
 	AutoDelete        bool `json:"auto_delete"`
 	Arguments         table
-	Delayed           int `json:"messages_delayed"`
+	Policy            string // its name
+	Delayed           int    `json:"messages_delayed"`
 }
 
 type binding struct {

@@ -65,12 +65,30 @@ func (m *mirror) save(ctx context.Context) {
 }
 
 // isLeftByTrial reports whether an object stays in this cluster for now. At RabbitMQ it would collect production's messages.
-func (m *mirror) isLeftByTrial(o agreed.Object, from side, needed bool) bool {
-	if from != here || needed || m.record.Entries[o.Key()].Copy != agreed.OfTrial {
+func (m *mirror) isLeftByTrial(o agreed.Object, from side, needed func() bool) bool {
+	if from != here || m.record.Entries[o.Key()].Copy != agreed.OfTrial || needed() {
 		return false
 	}
-	m.notes.add(o, o.String()+" is from a trial, so RabbitMQ gets it only once the queue has a consumer here: delete it if it is unused")
+	m.notes.add(o, o.String()+" is from a trial, so RabbitMQ gets it only once it serves a consumer here: delete it if it is unused")
 	return true
+}
+
+// leadsToConsumer reports whether the messages of a binding can reach a consumer at its broker. passed has the
+// exchanges on the way.
+func (m *mirror) leadsToConsumer(s *survey, at side, b binding, passed map[string]bool) bool {
+	if b.Kind == toQueue {
+		return m.consumed(b.Destination, at) || s.at[at].queues[b.Destination].Exclusive
+	}
+	if passed[b.Destination] {
+		return false
+	}
+	passed[b.Destination] = true
+	for next := range s.at[at].bindings {
+		if next.Source == b.Destination && m.leadsToConsumer(s, at, next, passed) {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *survey) hasBothHalves(name string) bool {
@@ -124,7 +142,11 @@ func (m *mirror) sawBoth(o agreed.Object) {
 // copied records that the mirror has declared an object.
 func (m *mirror) copied(o agreed.Object, to side) {
 	digest := m.objects[to.other()][o]
-	m.record.Entries[o.Key()] = agreed.Entry{There: digest, Here: digest, Copy: copyAt(to), Run: m.o.Run}
+	e := agreed.Entry{There: digest, Here: digest, Copy: copyAt(to), Run: m.o.Run}
+	if o.Arguments != "" { // a copy whose listing has other values would pass for an unbind, and end its original
+		e.Run = agreed.Unwatched
+	}
+	m.record.Entries[o.Key()] = e
 	delete(m.missing, o)
 }
 
@@ -168,7 +190,7 @@ func (m *mirror) adjustQueue(s *survey, from side, q *queue) {
 	// A consumer makes a queue new again, unless it may already have been there at the deletion, or belong to a trial.
 	revived := consumed && (m.idle[q.Name] || (e.Run != m.o.Run && e.Run != agreed.Imported))
 	switch {
-	case m.isLeftByTrial(o, from, needed):
+	case m.isLeftByTrial(o, from, func() bool { return needed }):
 	case isNew(e, to), needed && (q.temporary() || !q.Durable), revived:
 		m.copyHalf(s, to, q)
 	case orphaned && (q.AutoDelete || !q.Durable):
@@ -181,14 +203,16 @@ func (m *mirror) adjustQueue(s *survey, from side, q *queue) {
 	}
 }
 
-// copyHalf declares the other half of a queue, whose bindings then count as new.
+// copyHalf declares the other half of a queue, whose bindings then count as new. Those of deleted exchanges do not.
 func (m *mirror) copyHalf(s *survey, to side, q *queue) {
 	if !m.copyQueue(s, to, q) {
 		return
 	}
 	m.copied(queueObject(q.Name), to)
 	for _, b := range s.at[to.other()].byQueue[q.Name] {
-		delete(m.record.Entries, b.object().Key())
+		if !s.at[to].missesLastingEnd(b, s.at[to.other()]) || isNew(m.record.Entries[exchangeObject(b.Source).Key()], to) {
+			delete(m.record.Entries, b.object().Key())
+		}
 	}
 }
 
@@ -237,7 +261,7 @@ func (m *mirror) adjustBinding(s *survey, from side, b binding) {
 			m.record.Entries[o.Key()] = agreed.Entry{There: e.There, Here: e.Here, Copy: agreed.NoCopy, Run: agreed.Unwatched}
 		}
 		delete(m.missing, o)
-	case m.isLeftByTrial(o, from, m.consumed(b.Destination, from)):
+	case m.isLeftByTrial(o, from, func() bool { return m.leadsToConsumer(s, from, b, map[string]bool{}) }):
 	case isNew(e, to), m.lostByItself(s, from, b, e):
 		if m.bind(s, to, b) {
 			m.copied(o, to)

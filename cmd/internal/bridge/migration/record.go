@@ -38,13 +38,13 @@ func (p *pair) loadRecord(ctx context.Context) (r *record, err error) {
 	return r, nil
 }
 
-// markTrialObjects records the queues and their bindings that only this cluster has, so that a later migration does not
+// markTrialObjects records the queues and bindings that only this cluster has, so that a later migration does not
 // declare them in production. It reads the record each time, because an import may replace that during a trial.
 func (m *mirror) markTrialObjects(s *survey) {
 	unmarked, atRabbitMQ := s.at[here].objects(), s.at[there].objects()
 	isMarked := func(o agreed.Object, _ agreed.Digest) bool {
 		e := m.record.Entries[o.Key()]
-		return (o.Kind != agreed.Queue && o.DestinationKind != toQueue) || atRabbitMQ[o] != 0 || e.Paired() || e.Copy == agreed.OfTrial
+		return o.Kind == agreed.Exchange || atRabbitMQ[o] != 0 || e.Paired() || e.Copy == agreed.OfTrial
 	}
 	if maps.DeleteFunc(unmarked, isMarked); len(unmarked) == 0 {
 		return

@@ -133,7 +133,13 @@ func (s *survey) compares(o agreed.Object) bool {
 		return lasts(o.Name)
 	}
 	q := cmp.Or(s.at[there].half(o.Name), s.at[here].half(o.Name))
-	return q != nil && !q.temporary() && s.selected[o.Name] && (o.Kind == agreed.Queue || s.hasBothHalves(o.Name))
+	if q == nil || !s.selected[o.Name] {
+		return false
+	}
+	if o.Kind == agreed.Queue {
+		return !q.temporary()
+	}
+	return !q.AutoDelete && s.hasBothHalves(o.Name)
 }
 
 // isOwnUser reports whether an object belongs to a user with whose rights the migration runs. Only one broker needs that user.

@@ -23,10 +23,11 @@ type route struct {
 	demand demand
 	flow   *flow // nil while there is no connection
 	// autoDelete is set for a half that the end of its last consumer deletes.
-	autoDelete  [2]bool
-	durable     [2]bool
-	temporary   bool
-	deadLetters bool
+	autoDelete     [2]bool
+	durable        [2]bool
+	expiringQuorum [2]bool
+	temporary      bool
+	deadLetters    bool
 	// namedAt is the arrival of the last message from the default exchange, in Unix nanoseconds.
 	namedAt atomic.Int64
 	largest atomic.Int64 // the size of the largest message
@@ -174,6 +175,7 @@ func (r *route) noteLimits(at side, q *queue) {
 	r.demand.capacity[at] = q.capacity(size)
 	r.hurried.Store(q.hurried())
 	r.temporary = q.temporary()
+	r.expiringQuorum[at] = q.expires() && q.Type == "quorum"
 	r.deadLetters = q.Arguments.has("x-dead-letter-exchange") || q.Policy.has("dead-letter-exchange")
 }
 
@@ -230,8 +232,9 @@ func (r *route) steer(ctx context.Context) error {
 	empty := d.halves[d.towards.other()].ready == 0
 	awaited := d.halves[d.towards].consumers > 0
 	open := r.p.transfers.Load()
+	unneeded := !awaited || open > r.p.standingMax()
 	switch {
-	case r.flow == nil && empty && (!awaited || open >= r.p.standingMax()):
+	case r.flow == nil && empty && (!awaited || open >= r.p.standingMax()) && !r.defersExpiry():
 		return nil
 	case r.flow == nil:
 		if err := r.open(ctx); err != nil {
@@ -240,7 +243,7 @@ func (r *route) steer(ctx context.Context) error {
 	case r.mustSpare() && !r.flow.Sparing() && empty && r.mayEndSource(ctx):
 		r.renewSource(ctx, r.mayEndSource)
 		return nil
-	case d.idle(time.Now()) && empty && !r.flow.InFlight() && !r.keepsAlive() && (!awaited || open > r.p.standingMax()):
+	case d.idle(time.Now()) && empty && !r.flow.InFlight() && !r.keepsAlive() && !r.defersExpiry() && unneeded:
 		r.close()
 		return nil
 	}
@@ -249,6 +252,13 @@ func (r *route) steer(ctx context.Context) error {
 		r.close()
 	}
 	return err
+}
+
+// defersExpiry reports whether the route must remain a consumer of its source, however busy the destination is. A count
+// does not restart the x-expires of RabbitMQ's quorum queues, which would end with their backlog.
+func (r *route) defersExpiry() bool {
+	d := &r.demand
+	return d.towards != neither && r.expiringQuorum[d.towards.other()] && d.halves[d.towards].consumers > 0
 }
 
 // pace starts, resizes or cancels the flow's consumer.
@@ -264,7 +274,10 @@ func (r *route) pace(ctx context.Context) error {
 	switch {
 	case f.Obstacle() != "" && f.InFlight():
 	case limited && f.InFlight(): // a new consumer's window would come on top of these messages
-	case f.Consuming() && r.keepsAlive():
+	case !f.Consuming() && r.defersExpiry() && window > 0 && !r.mustSpare():
+		f.window = window
+		return f.Consume(ctx, window)
+	case f.Consuming() && (r.keepsAlive() || r.defersExpiry()):
 		if window = max(window, 1); window != f.window {
 			f.window = window
 			return f.Resize(ctx, window)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 )
@@ -27,10 +28,10 @@ func (p *pair) adjustTap(s *survey, wanted map[routeID]bool) {
 	}
 	wanted[tap] = true
 	p.notCopied("publishes to the default exchange, which allows no bindings")
-	bindings := map[binding]bool{}
+	bindings, hasAlternate := map[binding]bool{}, p.alternateTest()
 	for _, q := range s.at[there].queues {
 		if s.selected[q.Name] {
-			for _, b := range p.tappedBindings(s, q) {
+			for _, b := range p.tappedBindings(s, q, hasAlternate) {
 				b.Destination = name
 				bindings[b] = true
 			}
@@ -42,6 +43,24 @@ func (p *pair) adjustTap(s *survey, wanted map[routeID]bool) {
 	}
 }
 
+// alternateTest returns a function that reports whether an exchange of RabbitMQ may have an alternate exchange.
+func (p *pair) alternateTest() func(*exchange) bool {
+	const key = "alternate-exchange"
+	harmless := sync.OnceValue(func() map[string]bool {
+		var policies []struct {
+			Name       string
+			Definition table
+		}
+		_ = p.ends[there].Catalog.read(p.ctx, Policies, &policies) // then no policy is known to be harmless
+		names := map[string]bool{}
+		for _, x := range policies {
+			names[x.Name] = !x.Definition.has(key)
+		}
+		return names
+	})
+	return func(x *exchange) bool { return x.Arguments.has(key) || (x.Policy != "" && !harmless()[x.Policy]) }
+}
+
 // mayBeCluster reports whether RabbitMQ may serve publishers while one of its nodes is down.
 func (p *pair) mayBeCluster() bool {
 	var nodes []struct{}
@@ -49,7 +68,7 @@ func (p *pair) mayBeCluster() bool {
 }
 
 // tappedBindings returns those of a queue's bindings whose traffic can be copied, and notes the others.
-func (p *pair) tappedBindings(s *survey, q *queue) (list []binding) {
+func (p *pair) tappedBindings(s *survey, q *queue, hasAlternate func(*exchange) bool) (list []binding) {
 	if local := s.at[here].half(q.Name); local != nil && local.Ready >= copiesMax {
 		p.notCopied(fmt.Sprintf("the traffic of queue '%s', until it has fewer than %d messages in this cluster", q.Name, copiesMax))
 		return nil
@@ -58,10 +77,13 @@ func (p *pair) tappedBindings(s *survey, q *queue) (list []binding) {
 		p.notCopied(fmt.Sprintf("the traffic of queue '%s', which has no bindings", q.Name))
 	}
 	for _, b := range s.at[there].byQueue[q.Name] {
-		if x := s.at[there].exchanges[b.Source]; slices.Contains(tappable, x.Type) {
-			list = append(list, b)
-		} else {
+		switch x := s.at[there].exchanges[b.Source]; {
+		case !slices.Contains(tappable, x.Type):
 			p.notCopied(fmt.Sprintf("the traffic of exchange '%s', which has the type %s", x.Name, x.Type))
+		case hasAlternate(x): // after an unbind, the tap's binding would keep messages from the alternate exchange
+			p.notCopied(fmt.Sprintf("the traffic of exchange '%s', which may have an alternate exchange", x.Name))
+		default:
+			list = append(list, b)
 		}
 	}
 	return list

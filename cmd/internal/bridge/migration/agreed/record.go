@@ -77,6 +77,12 @@ func (r *Record) InProduction() bool {
 	return false
 }
 
+// WasMigrated is InProduction for the stored record of any RabbitMQ.
+func WasMigrated(parts []api.AgreedPart) bool {
+	r, err := Decode(parts, "", "")
+	return err != nil || (&Record{Entries: r.foreign}).InProduction()
+}
+
 const (
 	entryBytes = 1 + 8 + 4 + 4 + 1 + 4
 	// partEntries is the largest average number of a part's entries. Half as many again still fit into a parameter.

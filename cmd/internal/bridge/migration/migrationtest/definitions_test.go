@@ -187,6 +187,7 @@ func TestATrialsAdditionsReachProductionOnlyWithAConsumer(t *testing.T) {
 		s.importAll()
 		s.begin(api.NewMigration{Mode: api.MigrationTry})
 		c := s.here.client().durable("trial-queue", nil).bind("trial-queue", "amq.topic", "#").bind("billing", "amq.direct", "trial-key")
+		must(t, c.ExchangeBind("amq.direct", "trial-route", "amq.fanout", false, nil))
 		time.Sleep(delay)
 		s.setMode(api.MigrationTried)
 		s.here.await("/api/migrations", "vhost", false)
@@ -200,6 +201,7 @@ func TestATrialsAdditionsReachProductionOnlyWithAConsumer(t *testing.T) {
 		s.there.client().fill("amq.topic", "k", 3).fill("amq.direct", "trial-key", 3)
 		expect(t, all, "amq.topic", "k", 3)
 		expect(t, billing, "amq.direct", "trial-key", 3)
+		s.there.want("/api/bindings", "trial-route", true)
 	})
 }
 
@@ -213,6 +215,52 @@ func TestAnUnbindOfAnExpiringQueueIsNotUndone(t *testing.T) {
 		must(t, production.QueueUnbind("jobs", "gone-key", "amq.direct", nil))
 		time.Sleep(settled)
 		s.there.want("/api/bindings", "gone-key", false)
+		s.here.await("/api/problems", "migration-blocker", true)
+	})
+}
+
+func TestAQueueThatIsUsedAgainBringsNoDeletedExchangeBack(t *testing.T) {
+	simulate(t, func(_ *testing.T, s *scene) {
+		s.deployment()
+		s.there.client().bind("billing", "gone-exchange", "#")
+		s.importAll()
+		s.there.deleteAll([]string{"exchanges/%2F/gone-exchange", "queues/%2F/billing"})
+		s.move()
+		time.Sleep(settled)
+		s.here.client().consume("billing", 0)
+		s.there.await("/api/bindings", "kept", true)
+		time.Sleep(settled)
+		s.there.want("/api/exchanges", "gone-exchange", false)
+	})
+}
+
+func TestABindingOfAHeadersPresenceMatchesAtBothBrokers(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		s.move()
+		s.bothWays(func(home, _ *broker) {
+			name := fmt.Sprint("q", home == s.here)
+			c := home.client().durable(name, nil)
+			must(t, c.QueueBind(name, "", "amq.headers", false, amqp.Table{name: nil}))
+			time.Sleep(settled)
+			in := c.consume(name, 0)
+			s.bothWays(func(b, _ *broker) {
+				must(t, b.client().Publish("amq.headers", "", false, false, amqp.Publishing{Headers: amqp.Table{name: "any"}}))
+				next(t, in)
+			})
+		})
+	})
+}
+
+func TestAnExportAfterAStopNamesTheDeletionsThatItUndoes(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		deletions := s.deployment()
+		s.importAll()
+		s.there.deleteAll(deletions)
+		r, err := migrate.CheckReturn(s.here.get, s.there.get)
+		must(t, err)
+		if !strings.Contains(fmt.Sprint(r.Differs), "user 'gone-user' was deleted at RabbitMQ") {
+			t.Error(r.Differs)
+		}
 	})
 }
 

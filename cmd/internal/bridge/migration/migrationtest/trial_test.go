@@ -77,3 +77,34 @@ func TestAnAbandonedTrialExpires(t *testing.T) {
 		}
 	})
 }
+
+func TestATrialIsRefusedInAVhostThatHasMoved(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		s.there.client().durable("jobs", nil)
+		s.move()
+		time.Sleep(delay)
+		s.stop()
+		s.here.client().consume("jobs", 0)
+		trial := s.definition(api.NewMigration{Mode: api.MigrationTry})
+		nodetest.Talk(t, s.here, []nodetest.Exchange{{"PUT", route, trial, 400, "has clients"}})
+	})
+}
+
+func TestATrialKeepsNoMessageFromAnAlternateExchange(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		const policy = `{"pattern":"^amq.topic$","definition":{"alternate-exchange":"amq.fanout"}}`
+		nodetest.Call(t, s.there, "PUT", "/api/policies/%2F/p", policy, 201)
+		production := s.there.client().durable("jobs", nil).durable("rest", nil).bind("rest", "amq.fanout", "")
+		must(t, production.ExchangeDeclare("own", "topic", true, false, false, false, amqp.Table{"alternate-exchange": "amq.fanout"}))
+		production.bind("jobs", "own", "k").bind("jobs", "amq.topic", "k")
+		s.importAll()
+		s.begin(api.NewMigration{Mode: api.MigrationTry})
+		for _, exchange := range []string{"own", "amq.topic"} {
+			must(t, production.QueueUnbind("jobs", "k", exchange, nil))
+			production.fill(exchange, "k", 5)
+		}
+		if n := production.ready("rest"); n != 10 {
+			t.Errorf("the alternate exchange has got %d of 10 messages", n)
+		}
+	})
+}
