@@ -105,7 +105,11 @@ var notCarried = []split{
 	{
 		"queue with a short message TTL",
 		queuesWith(func(q *queue) bool { // a retry queue has no consumers
-			return q.below("message-ttl", migration.ShortTTL.Milliseconds()) && (q.Consumers > 0 || !q.has("dead-letter-exchange"))
+			short := migration.ShortTTL
+			if q.AutoDelete && migration.IsGenerated(q.Name) { // as for Celery's heartbeats: only an interruption delays these
+				short = time.Second
+			}
+			return q.below("message-ttl", short.Milliseconds()) && (q.Consumers > 0 || !q.has("dead-letter-exchange"))
 		}),
 		"a message can expire at its publisher's broker, and a request can overtake its reply's binding" + allTogether,
 	},
