@@ -220,7 +220,7 @@ func (d *declaredStart) begin(ctx context.Context, role declared.Role, survey *d
 	case role.Action == declared.Follow:
 		err = d.redeem(ctx, role.Addresses)
 	default:
-		err = d.restore(ctx, backups, survey.Clients())
+		err = d.restore(ctx, backups, d.asker.Unserved(ctx, survey.Clients()))
 		role = declared.Role{}
 	}
 	if err != nil {

@@ -2,13 +2,16 @@ package declared
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/url"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -16,6 +19,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -32,14 +36,15 @@ const (
 
 // Asker calls the nodes of the setting sites.
 type Asker struct {
-	cfg *config.Config
-	web *http.Client
-	log *slog.Logger
+	host platform.Host
+	cfg  *config.Config
+	web  *http.Client
+	log  *slog.Logger
 }
 
 // NewAsker returns an Asker, which must be closed.
 func NewAsker(host platform.Host, cfg *config.Config, secret *pairing.Secret, log *slog.Logger) *Asker {
-	return &Asker{cfg: cfg, web: secret.Client(host), log: log}
+	return &Asker{host: host, cfg: cfg, web: secret.Client(host), log: log}
 }
 
 // Close closes its connections.
@@ -75,6 +80,42 @@ func (a *Asker) Survey(ctx context.Context, self State) *Survey {
 	}
 	calls.Wait()
 	return s
+}
+
+// Unserved returns the client addresses of empty nodes, or nil if a broker answers at one of them. Such an address is
+// shared with a deployment that still runs, whose witness record a restored copy would otherwise take.
+func (a *Asker) Unserved(ctx context.Context, clients []string) []string {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	var served atomic.Bool
+	task.Each(a.log, panics.Link, clients, func(_ int, address string) {
+		conn, err := a.host.DialContext(ctx, "tcp", address)
+		if err != nil {
+			return
+		}
+		defer conn.Close()
+		// A port without TLS answers too, with its protocol header. A balancer without a node only closes the connection.
+		_ = tls.Client(heardConn{conn, &served}, &tls.Config{ServerName: "understudy"}).HandshakeContext(ctx)
+	})
+	if served.Load() {
+		return nil
+	}
+	return clients
+}
+
+// heardConn notes whether its peer has sent anything.
+type heardConn struct {
+	net.Conn
+	heard *atomic.Bool
+}
+
+// Read implements net.Conn.
+func (c heardConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if n > 0 {
+		c.heard.Store(true)
+	}
+	return n, err
 }
 
 // Invitation asks a node of the primary for an invitation that replaces this site's former cluster.

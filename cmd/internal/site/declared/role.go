@@ -22,7 +22,7 @@ type State struct {
 	Fenced  bool   `json:"fenced,omitempty"`
 	Serves  bool   `json:"serves,omitempty"` // its cluster is the active primary
 
-	Generation entry.Generation `json:"generation"`
+	Generation entry.Generation `json:"generation"` // of its primary
 	// Replaced has the primaries from which its cluster descends, and which that no longer tries to fence.
 	Replaced []Primary `json:"replaced,omitempty"`
 }
@@ -168,8 +168,12 @@ func (s *Survey) RoleOfEmpty() Role {
 	}
 	if holders := s.of(true, hasData); len(holders) > 0 {
 		h := holders[0]
-		return wait("node %d of this site has data, but its cluster has no leader. Start its other nodes. If they are permanently lost, "+
-			"empty that node too so that this site copies the other one, or else set recover-from to %[1]d@%[2]s", h.Node, h.Cluster)
+		remedy := fmt.Sprintf("set recover-from to %d@%s", h.Node, h.Cluster)
+		if len(s.of(false, hasData)) > 0 { // otherwise that node may have the only copy
+			remedy = "make the other site the primary and empty that node too, or else " + remedy
+		}
+		return wait("node %d of this site has data, but its cluster has no leader. Start its other nodes. If they are permanently lost, %s",
+			h.Node, remedy)
 	}
 	// An unanswering node of this site may be a member of a cluster that is only down. A new one would replace that.
 	if missing := s.missing(true); len(missing) > 0 {
@@ -200,11 +204,15 @@ func (s *Survey) RoleInRecovery(survivor uint64) Role {
 		return len(s.of(true, func(a Answer) bool { return a.Leader && a.Site == a.Listed && (a.Cluster == s.Self.Cluster) == same })) > 0
 	}
 	serving, holders := s.of(false, func(a Answer) bool { return a.Serves }), s.of(false, func(a Answer) bool { return a.HasData })
+	recovered := s.of(true, func(a Answer) bool { return a.Node == survivor && a.Cluster != "" && a.Cluster != s.Self.Cluster })
 	switch missing := s.missing(false); {
 	case leads(true): // a recovery would make a second cluster beside a working one
 		return Role{Action: Start}
 	case leads(false):
 		return Role{Action: Leave}
+	case len(recovered) > 0: // old volumes would serve without the messages that the recovered cluster has confirmed
+		return wait("node %d has recovered this cluster, and the new one has no leader yet. If this node has had a newer volume, give "+
+			"that back. If it is lost, set recover-from to %[1]d@%s, and move this node's data aside", survivor, recovered[0].Cluster)
 	case s.hasMajority(): // a recovery would drop the confirmed messages that only the others have
 		return Role{Action: Start}
 	case len(serving) > 0: // it would make a second primary

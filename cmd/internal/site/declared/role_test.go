@@ -129,3 +129,20 @@ func TestASiteIsRecoveredOnlyIfItIsKnownToHaveNoQuorum(t *testing.T) {
 		}
 	}
 }
+
+func TestOldVolumesDoNotDisplaceARecoveredCluster(t *testing.T) {
+	s := surveyBy("east2", "leaderless leaderless leaderless", "")
+	s.Self.Cluster = "c"
+	s.Answers[0].Cluster = "recovered"
+	if role := s.RoleInRecovery(1); role.Action != Wait || !strings.Contains(role.Reason, "1@recovered") {
+		t.Errorf("the role is %+v", role)
+	}
+}
+
+func TestNoAdviceEmptiesTheOnlyCopy(t *testing.T) {
+	for west, advises := range map[string]bool{"": false, "empty": false, "silent": false, "standby": true} {
+		if role := surveyBy("east1", "empty empty leaderless", west).RoleOfEmpty(); strings.Contains(role.Reason, "empty that") != advises {
+			t.Errorf("beside '%s', the role is %+v", west, role)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package declared
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -11,6 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
+	"github.com/understudy-mq/understudy/cmd/internal/site/roster"
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -70,9 +73,12 @@ func (s *Service) state() State {
 	x.Voters = len(system.Voters)
 	x.Fenced = s.o.Site.Superseded()
 	x.Serves = s.serves() == nil
-	x.Generation = s.o.Groups.Link(groups.System).Generation
-	for _, p := range s.o.Site.RemovedPrimaries() {
-		x.Replaced = append(x.Replaced, Primary{p.Former, p.Generation})
+	sites := s.o.Site.Sites()
+	x.Generation = sites.Generation
+	for _, p := range sites.Promotions {
+		if sites.Site(p.Former).Cluster == "" { // a listed one still gets a fence, which has more details
+			x.Replaced = append(x.Replaced, Primary{p.Former, p.Generation})
+		}
 	}
 	return x
 }
@@ -95,6 +101,10 @@ func (s *Service) invite(r *http.Request) (none api.Invitation, err error) {
 	if err := s.serves(); err != nil {
 		return none, err
 	}
+	if s.blocksForFormer() {
+		return none, errors.New("its confirms wait for the former standby, which may have been promoted. Give this site its volumes " +
+			"back. If they are permanently lost, run at the primary: understudy standby unpair")
+	}
 	if err := s.removeFormer(ctx); err != nil {
 		return none, err
 	}
@@ -102,6 +112,17 @@ func (s *Service) invite(r *http.Request) (none api.Invitation, err error) {
 		Event: "invitation", By: by, Principal: audit.Node, Peer: r.RemoteAddr, Text: "the empty site " + site,
 	})
 	return s.o.Pairing.Invite(ctx, api.NewInvitation{})
+}
+
+// blocksForFormer reports whether only the blocked confirms keep this cluster from diverging from a promoted standby.
+// An empty site does not prove that there is none, because its volumes may only be unmounted. A witness would know.
+func (s *Service) blocksForFormer() bool {
+	cfg := s.o.Config
+	blocks := cfg.ReplicationMode == "sync" && cmp.Or(cfg.ReplicationOnLoss, "block") == "block" && s.mode().holds()
+	waits := func(group uint64) bool { return s.o.Groups.Link(group).Confirms == entry.GateUp }
+	isStandby := func(x roster.Site) bool { return x.Source == s.o.Node.ClusterID() }
+	hadStandby := slices.ContainsFunc(s.o.Groups.Data(), waits) && slices.ContainsFunc(s.o.Site.Sites().Sites, isStandby)
+	return blocks && hadStandby && cfg.Failover != config.FailoverAutomatic
 }
 
 // removeFormer ends all waits for the other site's former cluster. Confirms, and the next promotion, would otherwise
@@ -115,9 +136,6 @@ func (s *Service) removeFormer(ctx context.Context) error {
 		}
 	}
 	reader, err := s.o.Site.ReplaceStandby(ctx, automatic)
-	if err == nil && enabled { // again, because the leader may have recorded the setting while failover was still on
-		err = record(ctx, s.o.Groups, failoverName, "")
-	}
 	if err == nil && reader != "" {
 		err = s.o.Forget(ctx, reader)
 	}

@@ -93,6 +93,9 @@ type setting struct {
 	holds   func() bool
 	apply   func(context.Context) error
 	command string // has the same effect
+	// provisional is set while the invitation of an empty site may still undo the setting. If it were recorded, that
+	// would pass for an operator's command, and the pair would stay unprotected.
+	provisional bool
 }
 
 func (x *setting) digest() string {
@@ -192,7 +195,7 @@ func (s *Service) reconcile(ctx context.Context, x *setting) (why, remedy string
 			s.o.Logger.Info("applied a setting", "setting", x.name)
 		}
 	}
-	if err = cmp.Or(err, ctx.Err()); err == nil {
+	if err = cmp.Or(err, ctx.Err()); err == nil && !x.provisional {
 		err = record(ctx, s.o.Groups, x.name, wanted)
 	}
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/site/roster"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/task"
 )
@@ -43,26 +44,30 @@ func (s *Service) watch(ctx context.Context) error {
 		return task.After(idleInterval)
 	}
 	own := Primary{s.o.Node.ClusterID(), s.o.Groups.Link(groups.System).Generation}
-	other, replaced := s.o.Asker.Survey(ctx, s.state()).otherPrimary(own)
+	survey := s.o.Asker.Survey(ctx, s.state())
+	successor, serving := survey.successor(own, s.o.Site.Sites()), survey.of(false, func(a Answer) bool { return a.Serves })
 	switch {
-	case other == nil || s.serves() != nil: // a switchover may have ended during the survey
-	case replaced:
-		s.o.Logger.Error("this cluster fences itself, because the other site was promoted in its place", "site", other.Site)
-		if err := s.o.Site.Yield(ctx, other.Generation); err != nil {
+	case s.serves() != nil: // a switchover may have ended during the survey
+	case successor != nil:
+		s.o.Logger.Error("this cluster fences itself, because its standby was promoted in its place", "site", successor.Site)
+		if err := s.o.Site.Yield(ctx, successor.Generation); err != nil {
 			return err
 		}
-	default: // each may have confirmed messages that the other has not, so only an operator can choose
-		s.o.Site.NoteOtherPrimary(other.Site)
+	case len(serving) > 0 && serving[0].Cluster != own.Cluster: // each may have messages of its own, so an operator must choose
+		s.o.Site.NoteOtherPrimary(serving[0].Site)
 	}
 	return task.Again
 }
 
-// otherPrimary returns a node of the other site that serves clients, or nil, and whether its cluster has replaced own.
-func (s *Survey) otherPrimary(own Primary) (other *Answer, replaced bool) {
-	for _, a := range s.of(false, func(a Answer) bool { return a.Serves && a.Site == a.Listed && a.Cluster != own.Cluster }) {
-		if other = &a; slices.Contains(a.Replaced, own) {
-			return other, true
+// successor returns a node of the other site whose data descends from the promotion of own's standby, or nil. That
+// standby must still be in own's list of sites. A primary that has since taken another has confirmed messages of its
+// own, and an old volume of the other site must not stop it.
+func (s *Survey) successor(own Primary, sites roster.List) *Answer {
+	isListed := func(cluster string) bool { return cluster != own.Cluster && sites.Site(cluster).Cluster != "" }
+	for _, a := range s.of(false, func(a Answer) bool { return a.Site == a.Listed && slices.Contains(a.Replaced, own) }) {
+		if isListed(a.Cluster) || slices.ContainsFunc(a.Replaced, func(p Primary) bool { return isListed(p.Cluster) }) {
+			return &a
 		}
 	}
-	return other, false
+	return nil
 }

@@ -79,9 +79,5 @@ func (s *Site) awaitRoster(ctx context.Context) {
 	})
 }
 
-// RemovedPrimaries returns the promotions from which this cluster descends, if their former primary has left the list of
-// sites. A listed one still gets a fence, which has more details.
-func (s *Site) RemovedPrimaries() []roster.Promotion {
-	v := s.roster.Read()
-	return slices.DeleteFunc(slices.Clone(v.Promotions), func(p roster.Promotion) bool { return v.Site(p.Former).Cluster != "" })
-}
+// Sites returns the replicated list of sites.
+func (s *Site) Sites() roster.List { return s.roster.Read().List }

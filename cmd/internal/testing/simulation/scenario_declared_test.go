@@ -229,6 +229,15 @@ func (d *description) takeOver(standby *Site) {
 	d.Await("site "+standby.Name+" serves", standby.contact().admitsClient)
 }
 
+// giveUpStandby confirms the loss of a standby that starts empty, as the manual says. Only a witness can do without that.
+func (d *description) giveUpStandby(primary *Site) {
+	if !d.automatic() {
+		founder := d.other(primary).Nodes[0]
+		d.Await("the empty site waits", func() error { return founder.shows("/health/ready", false, "may have been promoted") })
+		primary.contact().awaitSubmit(http.MethodPost, "/api/link/standby/unpair", "{}")
+	}
+}
+
 func (d *description) rejoin(primary *Site) {
 	if !d.automatic() {
 		primary.contact().awaitSubmit(http.MethodPost, "/api/link/rejoin", "")
@@ -253,9 +262,16 @@ var setbacks = []func(d *description, primary, standby *Site){
 			steps[at]()
 		}
 	},
-	func(d *description, _, standby *Site) {
+	func(d *description, primary, standby *Site) { // the standby is installed anew, possibly while the witness is down
 		d.wipe(standby.Nodes...)
+		heal := func() {}
+		if d.automatic() && d.random.IntN(2) == 0 {
+			heal = StopWitness(d.World, nil)
+		}
 		d.apply(standby.Nodes)
+		time.Sleep(Pick(d.random, []time.Duration{0, 45 * time.Second}))
+		heal()
+		d.giveUpStandby(primary)
 	},
 	func(d *description, primary, standby *Site) { // one site is installed anew while the other is down or cut off
 		lost := Pick(d.random, d.Sites)
@@ -272,6 +288,8 @@ var setbacks = []func(d *description, primary, standby *Site){
 		if lost == primary {
 			d.AwaitReadyOf(standby)
 			d.takeOver(standby)
+		} else {
+			d.giveUpStandby(primary)
 		}
 	},
 	func(d *description, primary, standby *Site) { // the primary returns with its data
@@ -402,19 +420,65 @@ func (d *description) replaceVolumes(s *Site) (giveBack func()) {
 }
 
 func TestAFormerPrimaryThatGetsItsOldVolumesBackIsFenced(t *testing.T) {
-	Run(t, 2, func(w *World) {
+	Run(t, 3, func(w *World) {
 		shape := w.Random("shape")
-		d := startDescribed(w, Pick(shape, []int{1, 3}), shape.IntN(3) == 0)
+		d := startDescribed(w, Pick(shape, []int{1, 1, 3}), shape.IntN(3) == 0)
 		former, present := d.Sites[0], d.Sites[1]
 		giveBack := d.replaceVolumes(former)
 		d.apply(former.Nodes)
 		d.takeOver(present)
 		d.storeBackedUp(d.awaitProtection())
+		switchedBack := shape.IntN(2) == 0
+		if switchedBack { // the other site is then a standby
+			setbacks[5](d, present, former)
+			d.awaitProtection()
+		}
 		giveBack()
 		former.contact().awaitText("/api/link", `"fenced":true`)
 		d.wipe(former.Nodes...)
 		d.apply(former.Nodes)
+		if switchedBack {
+			d.takeOver(present)
+		} else {
+			d.giveUpStandby(present)
+		}
 		d.wantAll(d.awaitProtection())
+	})
+}
+
+func TestAPromotedSiteThatStartsEmptyOnceUnblocksNoFormerPrimary(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		d := startDescribed(w, 1, false)
+		former, present := d.Sites[0], d.Sites[1]
+		former.killNodes()
+		d.takeOver(present)
+		d.sendOne(present.contact())
+		giveBack := d.replaceVolumes(present)
+		stop := d.publish()
+		d.apply(w.Nodes())
+		time.Sleep(30 * time.Second)
+		giveBack()
+		former.contact().awaitText("/api/link", `"fenced":true`)
+		stop()
+		d.wantAll(present)
+	})
+}
+
+func TestOldVolumesStopNoPrimaryThatHasTakenAnotherStandby(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		d := startDescribed(w, 1, false)
+		east, west := d.Sites[0], d.Sites[1]
+		giveBackEast := d.replaceVolumes(east)
+		d.apply(east.Nodes)
+		d.takeOver(west)
+		d.awaitProtection()
+		giveBackWest := d.replaceVolumes(west)
+		giveBackEast()
+		d.apply(west.Nodes)
+		d.giveUpStandby(east)
+		d.awaitProtection()
+		giveBackWest()
+		east.contact().awaitText("/api/problems", "serves clients too")
 	})
 }
 
@@ -439,7 +503,7 @@ func TestOldVolumesBesideTheRestoreOfAnEarlierPrimaryAreASplitBrain(t *testing.T
 }
 
 func TestARestoredCopyOnOtherHostsTakesNoWitnessRecord(t *testing.T) {
-	Run(t, 1, func(w *World) {
+	Run(t, 2, func(w *World) {
 		d := startDescribed(w, 1, true)
 		original := w.Nodes()[0]
 		copied := w.addSiteOfGroups("c", 1, 1).Nodes[0]
@@ -449,6 +513,9 @@ func TestARestoredCopyOnOtherHostsTakesNoWitnessRecord(t *testing.T) {
 		copied.Config.Sites = "a=" + copied.Name + linkPort
 		copied.Config.WitnessTokenFile = copied.WriteFile("witness-token", "a simulated token")
 		copied.Config.RestoreFrom = original.Config.BackupTo
+		if w.seed%2 == 0 { // as if both named a balancer
+			copied.Config.AMQPAdvertise = original.Name + amqpPort
+		}
 		copied.Start()
 		copied.awaitText("/api/link", `"generation"`)
 		time.Sleep(30 * time.Second)

@@ -124,8 +124,6 @@ func (d *Description) checkProtection(sites int) error {
 		return errors.New("--site must be given once or twice, such as --site east=10.0.0.1,10.0.0.2,10.0.0.3")
 	case sites == 2 && d.Witness == "":
 		return errors.New("--witness is missing: name a store at a third location, or pass none for manual failover")
-	case sites == 1 && hasWitness:
-		return errors.New("--witness needs a second --site")
 	case !hasWitness && d.WitnessCA+d.WitnessToken != "":
 		return errors.New("--witness-ca and --witness-token-file need --witness")
 	case d.BackupTo == "":

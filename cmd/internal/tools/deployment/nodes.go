@@ -50,6 +50,8 @@ func (w *writer) protection(dir string) object {
 	case len(w.sites) > 1:
 		settings["replication-mode"] = "sync"
 		settings["failover"] = config.FailoverManual
+	case len(w.record.Hosts) > 1: // the remaining site of a pair
+		settings["failover"] = config.FailoverManual
 	}
 	for key, value := range map[string]string{
 		"witness": w.Witness, "backup-to": w.BackupTo, "backup-s3-endpoint": w.Store.Endpoint, "backup-s3-region": w.Store.Region,

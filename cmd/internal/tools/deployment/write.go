@@ -76,6 +76,9 @@ func Write(path string, d Description, now time.Time) (Result, error) {
 // checkRecord refuses to change a node's settings without the record, because the nodes would get other ids. An
 // interrupted first run has written the same settings.
 func (w *writer) checkRecord() error {
+	if len(w.record.Hosts) == 1 && w.Witness != "" && w.Witness != None { // a pair keeps its witness while one site is lost
+		return console.Usagef("--witness needs a second --site")
+	}
 	for name, text := range w.files {
 		old, err := os.ReadFile(filepath.Join(w.path, name))
 		if !w.complete && filepath.Ext(name) == ".yaml" && err == nil && !bytes.Equal(old, text) {

@@ -227,3 +227,16 @@ func TestAChangedDirectoryMisleadsNobody(t *testing.T) {
 		t.Errorf("without the record, the error is %v", err)
 	}
 }
+
+func TestOnlyAPairThatHasLostASiteKeepsItsWitness(t *testing.T) {
+	dir, single := t.TempDir(), pair()
+	single.Sites = single.Sites[:1]
+	if _, err := Write(dir, single, today); err == nil || len(filesIn(t, dir)) > 0 {
+		t.Fatalf("a single site with a witness gets %v", err)
+	}
+	for _, d := range []Description{pair(), single} {
+		if _, err := Write(dir, d, today); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
