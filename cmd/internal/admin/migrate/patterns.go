@@ -73,16 +73,20 @@ var notCarried = []split{
 	},
 	{
 		"exchange that is auto-delete",
-		exchangesWith(func(x *api.DefinedExchange) bool { return bool(x.AutoDelete) && !migration.IsGenerated(x.Name) }),
-		"it ends at a broker without subscribers whenever the migration is interrupted, and its publishers there get an error: " +
-			"move them together with the subscribers",
+		exchangesWith(func(x *api.DefinedExchange) bool {
+			return bool(x.AutoDelete) && !migration.IsGenerated(x.Name) && !migration.IsScaffolding(x.Name)
+		}),
+		"it ends at a broker without subscribers if the migration is interrupted, or seconds after the last subscriber, and its " +
+			"publishers there get an error: move them together with the subscribers",
 	},
 	{
-		"queue that is durable and expires within a day",
-		queuesWith(func(q *queue) bool { // a retry queue has no consumers
-			return q.Durable && !q.AutoDelete && !q.Exclusive && q.Consumers > 0 && q.below("expires", expiryShort.Milliseconds())
+		"queue that is durable and may soon expire",
+		queuesWith(func(q *queue) bool {
+			retries := q.Consumers == 0 && q.has("message-ttl") && q.has("dead-letter-exchange")
+			soon := q.below("expires", expiryShort.Milliseconds()) || (q.has("expires") && q.Consumers == 0 && q.Messages > 0)
+			return q.Durable && !q.AutoDelete && !q.Exclusive && soon && !retries
 		}),
-		"its part at a broker without consumers ends, with the messages, if the migration is interrupted for that long" + allTogether,
+		"each broker's part expires by itself, with its messages, unless a running migration serves a consumer from it" + allTogether,
 	},
 	{
 		"binding with a fractional argument", fractionalBindings,
@@ -154,7 +158,9 @@ var caveats = []split{
 	},
 	{"queue", anyQueue, "at RabbitMQ, user_id becomes the header x-original-user-id, unless the user of --from has the tag impersonator"},
 	{"queue", anyQueue, "the property expiration starts again for a message from RabbitMQ, and has the remaining lifetime for one to RabbitMQ"},
-	{"queue", anyQueue, "each broker reports the length of only its own part, so an autoscaler must read both"},
+	{"queue", anyQueue, "each broker reports and purges only its own part, so an autoscaler must read both"},
+	{"queue", anyQueue, "a consumer attracts messages only if it stays for some seconds: move briefer ones together with their publishers"},
+	{"queue", anyQueue, "if a subscriber unbinds when it stops, move its publishers first, because RabbitMQ's would miss it afterwards"},
 	{
 		"queue that is exclusive and named by its client",
 		queuesWith(func(q *queue) bool { return q.Exclusive && !strings.HasPrefix(q.Name, "amq.") }),

@@ -186,7 +186,9 @@ func (m *mirror) adjustQueue(s *survey, from side, q *queue) {
 		return
 	}
 	orphaned := m.longMissing(s, o) && e.Copy == copyAt(from)
-	needed := consumed || e.Copy == copyAt(to) || (m.emptied() == from && q.Messages > 0)
+	// A transient queue ends by itself only with its node, which ends the pair too. Otherwise a client has deleted it.
+	copyEnded := e.Copy == copyAt(to) && (q.temporary() || !m.begun)
+	needed := consumed || copyEnded || (m.emptied() == from && q.Messages > 0)
 	// A consumer makes a queue new again, unless it may already have been there at the deletion, or belong to a trial.
 	revived := consumed && (m.idle[q.Name] || (e.Run != m.o.Run && e.Run != agreed.Imported))
 	switch {
@@ -268,6 +270,8 @@ func (m *mirror) adjustBinding(s *survey, from side, b binding) {
 		}
 	case e.Run != m.o.Run && e.Run != agreed.Imported: // nobody has watched the deletion, so the operator decides
 	case !m.longMissing(s, o):
+	case b.Kind == toQueue && e.Run != agreed.Imported && !m.consumed(b.Destination, to):
+		// A subscriber that unbinds as it stops may have bound again at the other broker, and not consume there yet.
 	case b.Kind != toQueue || !m.mayBeConsumed(b.Destination, from):
 		m.unbind(m.ctx, from, b)
 	}

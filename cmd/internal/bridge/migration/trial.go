@@ -73,6 +73,10 @@ func (p *pair) tappedBindings(s *survey, q *queue, hasAlternate func(*exchange) 
 		p.notCopied(fmt.Sprintf("the traffic of queue '%s', until it has fewer than %d messages in this cluster", q.Name, copiesMax))
 		return nil
 	}
+	if q.Type == "stream" { // no purge could remove its copies
+		p.notCopied(fmt.Sprintf("the traffic of stream '%s'", q.Name))
+		return nil
+	}
 	if len(s.at[there].byQueue[q.Name]) == 0 && !q.private() {
 		p.notCopied(fmt.Sprintf("the traffic of queue '%s', which has no bindings", q.Name))
 	}
@@ -80,6 +84,8 @@ func (p *pair) tappedBindings(s *survey, q *queue, hasAlternate func(*exchange) 
 		switch x := s.at[there].exchanges[b.Source]; {
 		case !slices.Contains(tappable, x.Type):
 			p.notCopied(fmt.Sprintf("the traffic of exchange '%s', which has the type %s", x.Name, x.Type))
+		case x.AutoDelete: // the tap's late unbind would delete it under a publisher that has just declared it
+			p.notCopied(fmt.Sprintf("the traffic of exchange '%s', which is auto-delete", x.Name))
 		case hasAlternate(x): // after an unbind, the tap's binding would keep messages from the alternate exchange
 			p.notCopied(fmt.Sprintf("the traffic of exchange '%s', which may have an alternate exchange", x.Name))
 		default:

@@ -93,6 +93,7 @@ func TestNothingThatProductionHasDeletedReturns(t *testing.T) {
 				deletions := s.deployment()
 				s.importAll()
 				if moment == "during the migration" {
+					s.there.client().consume("billing", 0)
 					s.move()
 				}
 				s.there.deleteAll(deletions)
@@ -353,7 +354,7 @@ func TestAnImportLeavesAVhostThatHasMovedAway(t *testing.T) {
 }
 
 // The old instance unbinds as it stops. Its successor's bind changes nothing, because its broker still has the binding.
-func TestAnUnbindIsNotRepeatedAtAConsumersBroker(t *testing.T) {
+func TestTheUnbindOfASubscriberThatMovesIsNotRepeated(t *testing.T) {
 	simulate(t, func(t *testing.T, s *scene) {
 		former := s.there.client().durable("jobs", nil).bind("jobs", "amq.direct", "job")
 		s.move()
@@ -361,9 +362,26 @@ func TestAnUnbindIsNotRepeatedAtAConsumersBroker(t *testing.T) {
 		must(t, former.QueueUnbind("jobs", "job", "amq.direct", nil))
 		time.Sleep(delay)
 		successor := s.here.client().bind("jobs", "amq.direct", "job")
+		time.Sleep(settled)
 		in := successor.consume("jobs", 0)
 		s.here.await("/api/problems", "migration-blocker", true)
 		successor.fill("amq.direct", "job", 3)
 		expect(t, in, "amq.direct", "job", 3)
+	})
+}
+
+func TestAnIdleTransientQueueStaysDeleted(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		s.move()
+		s.bothWays(func(home, away *broker) {
+			name := fmt.Sprint("idle-", home == s.here)
+			_, err := home.client().QueueDeclare(name, false, false, false, false, nil)
+			must(t, err)
+			away.await("/api/queues", name, true)
+			time.Sleep(delay)
+			away.deleteAll([]string{"queues/%2F/" + name})
+			time.Sleep(settled)
+			away.want("/api/queues", name, false)
+		})
 	})
 }

@@ -119,6 +119,7 @@ func TestAnUnbindReachesTheOtherBrokerAndAQueuesDeletionDoesNot(t *testing.T) {
 		})
 		s.move()
 		app := s.here.client().bind("q", "amq.direct", "added")
+		app.consume("q", 0)
 		s.there.await("/api/bindings", "added", true)
 		must(t, app.QueueUnbind("q", "imported", "amq.direct", nil))
 		must(t, app.QueueUnbind("q", "added", "amq.direct", nil))

@@ -17,6 +17,8 @@ func TestATrialCopiesTrafficAndChangesNothingInProduction(t *testing.T) {
 			c := b.client().durable("jobs", nil).bind("jobs", "amq.topic", "job.*").durable("plain", nil)
 			must(t, c.ExchangeDeclare("shards", "x-consistent-hash", true, false, false, false, nil))
 			c.durable("shard", nil).bind("shard", "shards", "1")
+			must(t, c.ExchangeDeclare("brief", "fanout", true, true, false, false, nil))
+			c.bind("jobs", "brief", "").durable("log", amqp.Table{"x-queue-type": "stream"}).bind("log", "amq.fanout", "")
 		})
 		nodetest.NewUser(t, s.there, "app", ".*", ".*", ".*")
 		s.begin(api.NewMigration{Mode: api.MigrationTry})
@@ -35,7 +37,7 @@ func TestATrialCopiesTrafficAndChangesNothingInProduction(t *testing.T) {
 		if production.ready("jobs") != 1501 || production.ready("shard") != 9 || s.there.shows("/api/queues", `"new"`) {
 			t.Error("production has changed")
 		}
-		for _, traffic := range []string{"default exchange", "queue 'plain'", "exchange 'shards'"} {
+		for _, traffic := range []string{"default exchange", "queue 'plain'", "exchange 'shards'", "exchange 'brief'", "stream 'log'"} {
 			if notes := strings.Join(s.status().Notes, "\n"); !strings.Contains(notes, traffic) {
 				t.Errorf("%s is missing in: %s", traffic, notes)
 			}
