@@ -269,7 +269,7 @@ func (m *mirror) adjustBinding(s *survey, from side, b binding) {
 			m.copied(o, to)
 		}
 	case e.Run != m.o.Run && e.Run != agreed.Imported: // nobody has watched the deletion, so the operator decides
-	case !m.longMissing(s, o):
+	case e.Run != agreed.Imported && !m.longMissing(s, o): // an import's stale binding must go before its consumer moves
 	case b.Kind == toQueue && e.Run != agreed.Imported && !m.consumed(b.Destination, to):
 		// A subscriber that unbinds as it stops may have bound again at the other broker, and not consume there yet.
 	case b.Kind != toQueue || !m.mayBeConsumed(b.Destination, from):

@@ -385,3 +385,14 @@ func TestAnIdleTransientQueueStaysDeleted(t *testing.T) {
 		})
 	})
 }
+
+func TestAConsumerThatMovesAtOnceGetsNoStaleBindingOfTheImport(t *testing.T) {
+	simulate(t, func(_ *testing.T, s *scene) {
+		deletions := s.deployment()
+		s.importAll()
+		s.there.deleteAll(deletions)
+		s.move()
+		s.here.client().consume("billing", 0)
+		s.here.await("/api/bindings", "gone-key", false)
+	})
+}
