@@ -288,12 +288,14 @@ cost: ## count the work per message, against the last release or BEFORE=binary; 
 	$(GO) test -tags interop ./interop/internal/cost -vet=off -count=1 -timeout 40m -v -run '/$(ONLY)' -before='$(abspath $(BEFORE))'
 
 .PHONY: bench
-bench: ## what the broker spends per message; ONLY=loads with commas between them, shapes, sidecar, limping, mqtt, fleet or huge; RUNS=n
+bench: ## what the broker spends per message; ONLY=loads with commas between them, shapes, sidecar, recommended, limping, mqtt, fleet or huge; RUNS=n
 	@$(MAKE) --no-print-directory clients FOR="bench $(if $(findstring mqtt,$(or $(ONLY),mqtt)),mosquitto)"
 ifeq ($(ONLY),shapes)
 	$(GO) test ./interop/bench -count=1 -timeout 60m -v -run Shapes -args -measure -rounds=$(or $(RUNS),5)
 else ifeq ($(ONLY),sidecar)
 	$(GO) test ./interop/bench -count=1 -timeout 30m -v -run Sidecar -args -measure -only=sidecar -rounds=$(or $(RUNS),15)
+else ifeq ($(ONLY),recommended)
+	$(GO) test ./interop/bench -count=1 -timeout 30m -v -run Recommended -args -measure -only=recommended -rounds=$(or $(RUNS),5)
 else ifeq ($(ONLY),limping)
 	$(GO) test ./interop/bench -count=1 -timeout 30m -v -parallel 4 -run Limping -args -measure -only=limping
 else ifeq ($(ONLY),fleet)

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -44,6 +47,28 @@ func (n *Node) Command(ctx context.Context, args ...string) (string, error) {
 		err = fmt.Errorf("understudy %s at node %d: %w: %s", strings.Join(args, " "), n.ID, err, out)
 	}
 	return string(out), err
+}
+
+// StartInvitedPair starts two clusters with the same options, of which the second is the first's standby by an invitation.
+// The Pair has no network that could be cut.
+func StartInvitedPair(t testing.TB, o Options) *Pair {
+	t.Helper()
+	own := o.NodeArgs
+	o.NodeArgs = func(n *Node) (args []string) {
+		if own != nil {
+			args = own(n)
+		}
+		return append(args, "--link", n.Link, "--link-hold-disk-percent", "100")
+	}
+	p := &Pair{t: t, Source: Start(t, o)}
+	file := filepath.Join(t.TempDir(), "invitation")
+	Eventually(t, func(ctx context.Context) error {
+		output, err := p.Source.Node(1).Command(ctx, "standby", "invite")
+		return errors.Join(err, os.WriteFile(file, []byte(regexp.MustCompile(`\S{100,}`).FindString(output)), 0o600))
+	})
+	o.Args = slices.Concat(o.Args, []string{"--pair-file", file})
+	p.Standby = Start(t, o)
+	return p
 }
 
 // Protect enables automatic failover after the given time, and waits until the pair is protected.

@@ -3,13 +3,15 @@
 package upgrade
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"os"
-	"path/filepath"
-	"regexp"
+	"fmt"
 	"slices"
 	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,16 +21,6 @@ import (
 )
 
 const pairBacklog = 200_000
-
-// command repeats a subcommand until it succeeds, and returns its output.
-func command(t *testing.T, n *harness.Node, args ...string) (output string) {
-	t.Helper()
-	harness.Eventually(t, func(ctx context.Context) (err error) {
-		output, err = n.Command(ctx, args...)
-		return err
-	})
-	return output
-}
 
 // awaitProtected allows for the five minutes that a pair may stay exposed after repeated faults.
 func awaitProtected(t *testing.T, n *harness.Node) {
@@ -45,17 +37,49 @@ func awaitProtected(t *testing.T, n *harness.Node) {
 
 func startProtectedPair(t *testing.T, binary string) (primary, standby *harness.Cluster) {
 	witness, _ := harness.StartWitness(t)
-	o := harness.Options{Nodes: 3, Direct: true, Binary: binary, Args: append(witness, "--link-hold-disk-percent", "100")}
-	o.NodeArgs = func(n *harness.Node) []string { return []string{"--link", n.Link} }
-	primary = harness.Start(t, o)
-	invitation := regexp.MustCompile(`\S{100,}`).FindString(command(t, primary.Node(1), "standby", "invite"))
-	file := filepath.Join(t.TempDir(), "invitation")
-	must(t, os.WriteFile(file, []byte(invitation), 0o600))
-	o.Args = slices.Concat(o.Args, []string{"--pair-file", file})
-	standby = harness.Start(t, o)
-	command(t, primary.Node(1), "failover", "enable", "--after", "10s")
-	awaitProtected(t, primary.Node(1))
-	return primary, standby
+	p := harness.StartInvitedPair(t, harness.Options{Nodes: 3, Direct: true, Binary: binary, Args: witness})
+	must(t, p.Protect(10*time.Second))
+	return p.Source, p.Standby
+}
+
+// startUnaware runs an application without reconnect code behind a sidecar. It must get each message once and in order, on
+// one connection. stop returns once it has got another one.
+func startUnaware(t *testing.T, queue, sidecarBinary string, nodes []*harness.Node) (stop func()) {
+	var addresses []string
+	for _, n := range nodes {
+		addresses = append(addresses, n.AMQP)
+	}
+	ch := channelOf(t, startSidecarOf(t, sidecarBinary, strings.Join(addresses, ",")))
+	_, err := ch.QueueDeclare(queue, true, false, false, false, nil)
+	must(t, err)
+	deliveries, err := ch.Consume(queue, "", false, false, false, false, nil)
+	must(t, err)
+	exchange := func(id string) error {
+		if err := publish(ch, "", queue, identified(id)); err != nil {
+			return err
+		}
+		d, err := next(deliveries)
+		if err == nil && (d.MessageId != id || d.Redelivered) {
+			err = fmt.Errorf("got %q, redelivered: %v", d.MessageId, d.Redelivered)
+		}
+		return cmp.Or(err, d.Ack(false))
+	}
+	var stopping atomic.Bool
+	var running sync.WaitGroup
+	running.Go(func() {
+		for i, last := 0, false; !last; i++ {
+			last = stopping.Load()
+			if err := exchange(strconv.Itoa(i)); err != nil {
+				t.Errorf("message %d of %s: %v", i, queue, err)
+				return
+			}
+			time.Sleep(5 * time.Millisecond)
+		}
+	})
+	return func() {
+		stopping.Store(true)
+		running.Wait()
+	}
 }
 
 func storeBacklog(t *testing.T, ch *amqp.Channel) {
@@ -91,6 +115,10 @@ func rollPair(t *testing.T, r Release) {
 	l, stop := startTraffic(t, primary)
 	defer stop()
 	nodes := slices.Concat(standby.Members(), primary.Members())
+	if r.hasLevel6() {
+		defer startUnaware(t, "behind the release's sidecar", old, nodes)()
+		defer startUnaware(t, "behind this version's sidecar", now, nodes)()
+	}
 	for _, binary := range []string{now, old, now} {
 		for _, n := range nodes {
 			roll(t, binary, n)

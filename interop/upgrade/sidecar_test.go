@@ -21,6 +21,14 @@ func TestASidecarHidesTheDeathOfANodeOfAnotherVersion(t *testing.T) {
 	}
 }
 
+func startSidecarOf(t *testing.T, binary, to string) *harness.Node {
+	sidecar := harness.StartSidecar(t, to)
+	sidecar.Kill9()
+	sidecar.SetBinary(binary)
+	must(t, errors.Join(sidecar.Start(), sidecar.WaitReady(t.Context())))
+	return sidecar
+}
+
 // killBehindSidecar kills each node in turn, so one of them has the connection. The client never reconnects.
 func killBehindSidecar(t *testing.T, sidecarBinary, nodeBinary string) {
 	const queue, perNode = "work", 100
@@ -28,11 +36,7 @@ func killBehindSidecar(t *testing.T, sidecarBinary, nodeBinary string) {
 	for _, n := range c.Members() {
 		awaitAllRunning(t, n)
 	}
-	sidecar := harness.StartSidecar(t, c.Node(1).AMQP)
-	sidecar.Kill9()
-	sidecar.SetBinary(sidecarBinary)
-	must(t, errors.Join(sidecar.Start(), sidecar.WaitReady(t.Context())))
-	ch := channelOf(t, sidecar)
+	ch := channelOf(t, startSidecarOf(t, sidecarBinary, c.Node(1).AMQP))
 	_, err := ch.QueueDeclare(queue, true, false, false, false, nil)
 	must(t, errors.Join(err, ch.Confirm(false)))
 	confirms := ch.NotifyPublish(make(chan amqp.Confirmation, perNode))
