@@ -46,7 +46,8 @@ func (m *mirror) markTrialObjects(s *survey) {
 		e := m.record.Entries[o.Key()]
 		return o.Kind == agreed.Exchange || atRabbitMQ[o] != 0 || e.Paired() || e.Copy == agreed.OfTrial
 	}
-	if maps.DeleteFunc(unmarked, isMarked); len(unmarked) == 0 {
+	maps.DeleteFunc(unmarked, isMarked)
+	if len(unmarked) == 0 {
 		return
 	}
 	current, err := m.loadRecord(m.ctx)
