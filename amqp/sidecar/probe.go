@@ -15,6 +15,8 @@ import (
 const (
 	// upkeepPause is the time between two background probes of a node that is not in use.
 	upkeepPause = 5 * time.Second
+	// greetingLasts is the time after which a node that counts as up is probed again.
+	greetingLasts = 20 * time.Second
 	// lookupPause is the shortest time between two lookups of a name.
 	lookupPause = time.Second
 	// longProbeTimeout limits a second probe of a silent node, which finds a path that is only slow.
@@ -45,7 +47,8 @@ func (x *nodes) keepUp() {
 			x.settled = true
 			x.reviewReach()
 			for _, n := range x.all {
-				if n.slow { // no connection would find out that it has recovered
+				// No connection would find out that a slow node has recovered, or that an avoided one is now a standby.
+				if n.slow || (n.up && time.Since(n.greetedAt) > greetingLasts) {
 					x.startProbe(n)
 				}
 			}
