@@ -96,7 +96,7 @@ func (m migrator) await(success string, refusals ...string) (verdict string) {
 	return verdict
 }
 
-// stop leaves the vhost empty, as the next trial requires.
+// stop leaves the vhost empty and without the record of a migration, as the next trial requires.
 func (m migrator) stop() {
 	adminCall(m.t, m.n, "PUT", "/api/migrations/"+m.vhost, `{"mode":"stop"}`, 204)
 	nodetest.Eventually(m.t, "the migration has ended", func() bool {
@@ -104,6 +104,7 @@ func (m migrator) stop() {
 		_, text := request(m.t, m.n, "guest:guest", "GET", "/api/migrations", "")
 		return json.Unmarshal([]byte(text), &rows) == nil && len(rows) == 0
 	})
+	adminCall(m.t, m.n, "PUT", "/api/migrations/"+m.vhost+"/agreed", `{"parts":[{}]}`, 204)
 	for _, queue := range []string{"mine", "secretq"} {
 		adminCall(m.t, m.n, "DELETE", "/api/queues/"+m.vhost+"/"+queue+"/contents", "", 204)
 	}

@@ -186,7 +186,8 @@ func (s *Survey) RoleOfEmpty() Role {
 		return Role{Action: Follow, Addresses: addressesOf(primaries)}
 	}
 	if holders := s.of(false, hasData); len(holders) > 0 {
-		return wait("site %s has data, but does not serve clients. Run understudy problems there, and make it the primary", holders[0].Site)
+		return wait("site %s has data, but does not serve clients. Run understudy problems there. Unless a further site "+
+			"serves, make it the primary", holders[0].Site)
 	}
 	// An unanswering site may be the primary. Founding a cluster would then make two.
 	if missing := s.missing(false); len(missing) > 0 {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"net/http"
 	"slices"
 
@@ -12,12 +13,17 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
-	"github.com/understudy-mq/understudy/cmd/internal/site/roster"
+	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
 // This file answers the nodes that know the sites' secret.
+
+// replacing is the record of the setting failover while the replacement of a standby may have turned that off.
+const replacing = "replacing"
 
 // WaitingHandler answers for a node that has not started.
 func WaitingHandler(secret *pairing.Secret, self State) http.Handler {
@@ -101,9 +107,9 @@ func (s *Service) invite(r *http.Request) (none api.Invitation, err error) {
 	if err := s.serves(); err != nil {
 		return none, err
 	}
-	if s.blocksForFormer() {
+	if former := s.awaitedFormer(site); former != "" {
 		return none, errors.New("its confirms wait for the former standby, which may have been promoted. Give this site its volumes " +
-			"back. If they are permanently lost, run at the primary: understudy standby unpair")
+			"back. If they are permanently lost, run at the primary: understudy standby forget " + safetext.ShellWord(former))
 	}
 	if err := s.removeFormer(ctx); err != nil {
 		return none, err
@@ -114,15 +120,32 @@ func (s *Service) invite(r *http.Request) (none api.Invitation, err error) {
 	return s.o.Pairing.Invite(ctx, api.NewInvitation{})
 }
 
-// blocksForFormer reports whether only the blocked confirms keep this cluster from diverging from a promoted standby.
-// An empty site does not prove that there is none, because its volumes may only be unmounted. A witness would know.
-func (s *Service) blocksForFormer() bool {
-	cfg := s.o.Config
-	blocks := cfg.ReplicationMode == "sync" && cmp.Or(cfg.ReplicationOnLoss, "block") == "block" && s.mode().holds()
-	waits := func(group uint64) bool { return s.o.Groups.Link(group).Confirms == entry.GateUp }
-	isStandby := func(x roster.Site) bool { return x.Source == s.o.Node.ClusterID() }
-	hadStandby := slices.ContainsFunc(s.o.Groups.Data(), waits) && slices.ContainsFunc(s.o.Site.Sites().Sites, isStandby)
-	return blocks && hadStandby && cfg.Failover != config.FailoverAutomatic
+// awaitedFormer returns the name of a site's former standby if only the blocked confirms keep this cluster from diverging
+// from it, and otherwise "". An empty site may be a promoted one whose volumes are not mounted. A witness would know.
+func (s *Service) awaitedFormer(site string) string {
+	witnessed := s.o.Site.Failover().Enabled() || parameter(s.o.Groups, recordPrefix+failoverName) == replacing
+	if witnessed || !slices.ContainsFunc(s.o.Groups.Data(), s.mayBlock) {
+		return ""
+	}
+	sites := s.o.Site.Sites().Sites
+	for _, x := range sites {
+		if x.Source == s.o.Node.ClusterID() && cmp.Or(x.Name, site) == site {
+			return standby.ReaderName(x.Cluster)
+		}
+	}
+	if readers := slices.Sorted(maps.Keys(s.o.Site.StandbyPositions())); len(sites) == 0 && len(readers) > 0 {
+		return readers[0] // there is no list of sites until an upgrade is finalized
+	}
+	return ""
+}
+
+// mayBlock reports whether a group may have a vhost whose confirms wait for a standby without a limit.
+func (s *Service) mayBlock(group uint64) bool {
+	blocks := true // unless this node has a replica
+	s.o.Groups.View(group, func(m *core.Machine) {
+		blocks = slices.ContainsFunc(m.Confirms(), func(c core.Confirm) bool { return c.Mode != core.ConfirmAsync && c.Degrade < 0 })
+	})
+	return blocks && s.o.Groups.Link(group).Confirms != entry.GateOff
 }
 
 // removeFormer ends all waits for the other site's former cluster. Confirms, and the next promotion, would otherwise
@@ -131,7 +154,7 @@ func (s *Service) removeFormer(ctx context.Context) error {
 	automatic := s.o.Config.Failover == config.FailoverAutomatic
 	enabled := automatic && s.o.Site.Failover().Enabled() // otherwise a command has turned it off, and must still win
 	if enabled {                                          // first, because the removal may turn failover off
-		if err := record(ctx, s.o.Groups, failoverName, ""); err != nil {
+		if err := record(ctx, s.o.Groups, failoverName, replacing); err != nil {
 			return err
 		}
 	}

@@ -47,7 +47,14 @@ func (s *Service) mode() setting {
 		return stored.Mode == cfg.ReplicationMode && stored.OnLoss == cfg.ReplicationOnLoss
 	}
 	x.apply = func(ctx context.Context) error {
-		return s.o.Cluster.SetGlobalParameter(ctx, by, api.ModeParameter, wanted)
+		var stored, keys map[string]json.RawMessage
+		_ = json.Unmarshal([]byte(parameter(s.o.Groups, api.ModeParameter)), &stored) // it may be missing
+		_ = json.Unmarshal(wanted, &keys)
+		if chosen := stored[api.ModeSites]; chosen != nil { // no setting states these
+			keys[api.ModeSites] = chosen
+		}
+		value, _ := json.Marshal(keys)
+		return s.o.Cluster.SetGlobalParameter(ctx, by, api.ModeParameter, value)
 	}
 	return x
 }

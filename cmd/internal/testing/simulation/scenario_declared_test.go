@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -234,7 +235,10 @@ func (d *description) giveUpStandby(primary *Site) {
 	if !d.automatic() {
 		founder := d.other(primary).Nodes[0]
 		d.Await("the empty site waits", func() error { return founder.shows("/health/ready", false, "may have been promoted") })
-		primary.contact().awaitSubmit(http.MethodPost, "/api/link/standby/unpair", "{}")
+		_, reason, err := founder.getText("/health/ready")
+		d.Must("read the remedy", err)
+		name := regexp.MustCompile(`standby forget ([\w-]+)`).FindStringSubmatch(reason)[1]
+		primary.contact().awaitSubmit(http.MethodDelete, "/api/link/readers/"+name, "")
 	}
 }
 
@@ -447,9 +451,12 @@ func TestAFormerPrimaryThatGetsItsOldVolumesBackIsFenced(t *testing.T) {
 }
 
 func TestAPromotedSiteThatStartsEmptyOnceUnblocksNoFormerPrimary(t *testing.T) {
-	Run(t, 1, func(w *World) {
+	Run(t, 2, func(w *World) {
 		d := startDescribed(w, 1, false)
 		former, present := d.Sites[0], d.Sites[1]
+		if w.seed%2 == 0 { // the mode stays in force, as if a command had set it
+			d.change(func(c *config.Config) { c.ReplicationMode = "" })
+		}
 		former.killNodes()
 		d.takeOver(present)
 		d.sendOne(present.contact())
@@ -559,6 +566,20 @@ func TestADescriptionRecoversASiteFromOneNodeOnce(t *testing.T) {
 		if last := clusterID(); second == first || last != second {
 			w.Errorf("the site has had the clusters %s, %s and %s", first, second, last)
 		}
+	})
+}
+
+func TestANewDeclaredModeKeepsTheChosenSites(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		const path = "/api/global-parameters/" + api.ModeParameter
+		d := startDescribed(w, 1, false)
+		n := d.Sites[0].Nodes[0]
+		n.mustSubmit(http.MethodPut, path, `{"value":{"link-confirm":"sync","sites":["a","b"]}}`)
+		d.change(func(c *config.Config) { c.ReplicationOnLoss = "degrade(60s)" })
+		n.Stop()
+		n.Start()
+		n.awaitText(path, "degrade(60s)")
+		n.awaitText(path, `"sites"`)
 	})
 }
 
