@@ -223,10 +223,10 @@ func (w *watch) why() (err error, passes bool) {
 	var all []string
 	for i := range w.nodes {
 		n := &w.nodes[i]
-		passes = passes || n.asked.IsZero() || (n.err != nil && !link.Refused(n.err))
-		if why := n.unfit(); why != "" {
-			all = append(all, w.addresses[i]+": "+why)
-		}
+		why := n.unfit()
+		// A fit node may have answered since the caller looked, or have answered slowly. Neither may end the caller's wait.
+		passes = passes || why == "" || n.asked.IsZero() || (n.err != nil && !link.Refused(n.err))
+		all = append(all, w.addresses[i]+": "+cmp.Or(why, "it has not answered in time for this cluster"))
 	}
 	return fmt.Errorf("%w: %s", errNobody, strings.Join(all, "; ")), passes
 }
