@@ -8,6 +8,7 @@ imagePullSecrets: [] # such as [{name: registry}] or [registry]
 secret: ""
 
 # One or two sites, the same list at both. It requires secret, and the same release name at both sites.
+# Append any further standby that commands have added, so that empty pods found no second primary beside it.
 # Pod N of a site is reached from other clusters as RELEASE-N.DOMAIN, and any ready pod as DOMAIN. Example:
 #   sites: [{name: east, domain: east.example.com}, {name: west, domain: west.example.com}]
 # If the sites differ in the value nodes, give each entry its own nodes. A single site needs no domain.

@@ -37,7 +37,7 @@ const (
 
 func (c *Config) bindDeclared(f *pflag.FlagSet) {
 	f.StringVar(&c.Sites, "sites", c.Sites,
-		"link addresses of the nodes of one or two sites, as SITE=HOST:PORT,...; an empty node asks them for its role, and the first site founds")
+		"link addresses of all sites' nodes, as SITE=HOST:PORT,...; an empty node asks the first two for its role, and the first site founds")
 	f.StringVar(&c.SitesSecretFile, "sites-secret-file", c.SitesSecretFile,
 		"file with a random secret of at least 32 characters, with which the nodes of --sites trust each other")
 	f.StringVar(&c.ReplicationMode, "replication-mode", c.ReplicationMode, "sync, bounded or async, as for 'standby mode'")
@@ -73,8 +73,20 @@ type Site struct {
 	Addresses []string // of its nodes' link ports
 }
 
-// DeclaredSites returns the setting sites, in its order.
-func (c Config) DeclaredSites() (sites []Site, err error) {
+// pairSize is the number of sites that the settings pair. Commands add the further ones.
+const pairSize = 2
+
+// DeclaredSites returns the sites that the setting sites pairs, and the names of the further ones. The setting must be valid.
+func (c Config) DeclaredSites() (pair []Site, further []string) {
+	sites, _ := c.parseSites()
+	pair = sites[:min(len(sites), pairSize)]
+	for _, site := range sites[len(pair):] {
+		further = append(further, site.Name)
+	}
+	return pair, further
+}
+
+func (c Config) parseSites() (sites []Site, err error) {
 	var seen []string
 	for _, item := range list(c.Sites) {
 		name, address, ok := strings.Cut(item, "=")
@@ -203,14 +215,14 @@ func (c Config) checkSites(f *Faults) {
 		f.add("sites",
 			"cannot be combined with --pair-file, --standby, --link-seed or RabbitMQ's configuration: it decides each site's role")
 	}
-	sites, err := c.DeclaredSites()
+	sites, err := c.parseSites()
 	members, invalid := c.Members()
 	own := slices.IndexFunc(sites, func(s Site) bool { return s.Name == c.SiteName })
 	switch {
 	case err != nil:
 		f.add("sites", "%v", err)
-	case len(sites) > 2:
-		f.add("sites", "names %d sites, but only two can be declared: add the others as in docs/several-standbys.md", len(sites))
+	case own >= pairSize:
+		f.add("sites", "pairs only its first two sites: start %s without this setting, as in docs/several-standbys.md", c.SiteName)
 	case own < 0:
 		f.add("site-name", "must be one of the names in --sites")
 	case invalid != nil: // checkMembers reports it

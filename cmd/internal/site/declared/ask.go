@@ -52,14 +52,14 @@ func (a *Asker) Close() { a.web.CloseIdleConnections() }
 
 // Identity returns the part of a node's State that its settings give.
 func Identity(cfg *config.Config, client string) State {
-	sites, _ := cfg.DeclaredSites() // the settings were validated
+	sites, _ := cfg.DeclaredSites()
 	return State{Site: cfg.SiteName, Founder: sites[0].Name, Node: cfg.NodeID, Client: client}
 }
 
-// Survey asks all listed nodes at once.
+// Survey asks all nodes of the pair at once.
 func (a *Asker) Survey(ctx context.Context, self State) *Survey {
-	s := &Survey{Self: self, First: a.cfg.NodeID == a.cfg.FirstMember()}
-	sites, _ := a.cfg.DeclaredSites() // the settings were validated
+	sites, further := a.cfg.DeclaredSites()
+	s := &Survey{Self: self, First: a.cfg.NodeID == a.cfg.FirstMember(), Further: further}
 	for _, site := range sites {
 		for _, address := range site.Addresses {
 			s.Answers = append(s.Answers, Answer{Address: address, Listed: site.Name, Err: errors.New("no answer")})

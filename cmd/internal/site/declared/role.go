@@ -40,6 +40,7 @@ type Survey struct {
 	Self    State
 	First   bool // this node has the lowest id of the setting cluster
 	Answers []Answer
+	Further []string // the listed sites beyond the pair, which lack the secret and so cannot answer
 }
 
 // Action is the next step of a node that cannot start as it is.
@@ -118,6 +119,13 @@ func waitForOtherSite(missing []Answer) Role {
 		"remove it from the setting sites", missing[0].Listed, describeMissing(missing))
 }
 
+// waitForFurtherSite is the role of a node that would otherwise make a new primary. A further site may have been promoted,
+// and could not fence a cluster with another id.
+func (s *Survey) waitForFurtherSite() Role {
+	return wait("site %s may have the data, or be the primary. Promote it, and make this site its standby with commands. If it is "+
+		"empty or permanently lost, remove it from the setting sites", s.Further[0])
+}
+
 // mismatch describes settings on which the nodes disagree, or returns "". Without this check, two nodes could each take
 // themselves for the founder, or one node could answer for two.
 func (s *Survey) mismatch() string {
@@ -193,6 +201,9 @@ func (s *Survey) RoleOfEmpty() Role {
 	if missing := s.missing(false); len(missing) > 0 {
 		return waitForOtherSite(missing)
 	}
+	if len(s.Further) > 0 {
+		return s.waitForFurtherSite()
+	}
 	if s.Self.Site != s.Self.Founder {
 		return wait("site %s has yet to start its cluster", s.Self.Founder)
 	}
@@ -224,6 +235,8 @@ func (s *Survey) RoleInRecovery(survivor uint64) Role {
 			"If its data is useless, empty its volumes instead", holders[0].Site)
 	case len(missing) > 0: // it may be the primary, however long it is silent
 		return waitForOtherSite(missing)
+	case len(s.Further) > 0:
+		return s.waitForFurtherSite()
 	case s.Self.Node != survivor:
 		return wait("node %d has yet to recover the cluster", survivor)
 	case len(s.missing(true)) > 0: // they may be a majority, and continue the former cluster beside the new one

@@ -100,7 +100,7 @@ func (s *Service) serves() error {
 // invite makes room for a new standby at the other site, all of whose nodes are empty, and invites it.
 func (s *Service) invite(r *http.Request) (none api.Invitation, err error) {
 	ctx, site := r.Context(), r.URL.Query().Get("site")
-	sites, _ := s.o.Config.DeclaredSites() // the settings were validated
+	sites, _ := s.o.Config.DeclaredSites()
 	if site == s.o.Config.SiteName || !slices.ContainsFunc(sites, func(x config.Site) bool { return x.Name == site }) {
 		return none, errors.New("its setting sites does not have the caller's site as the other one")
 	}

@@ -217,5 +217,26 @@ func (s *Service) checkSites() (found []api.Problem) {
 	if len(sites) > 1 && s.serves() == nil && len(s.o.Pairing.Keyring().Sources()) == 0 && len(s.o.Site.StandbyPositions()) == 0 {
 		found = append(found, notInForce("sites", "The other site is not this cluster's standby.", remedy))
 	}
+	if name := s.unlistedSite(); name != "" {
+		found = append(found, notInForce("sites",
+			"It lacks the site "+name+". If that site is promoted, emptied nodes can found a second primary beside it.",
+			"Give that site a site-name, and append it to the setting on all nodes. If it is gone, run understudy standby forget."))
+	}
 	return found
+}
+
+// unlistedSite returns the name or the id of a site that replicates from or to this cluster, and that the setting sites lacks.
+func (s *Service) unlistedSite() string {
+	pair, names := s.o.Config.DeclaredSites()
+	for _, site := range pair {
+		names = append(names, site.Name)
+	}
+	own, list := s.o.Node.ClusterID(), s.o.Site.Sites()
+	for _, x := range list.Sites {
+		replicates := x.Source == list.Primary || x.Cluster == list.Primary
+		if replicates && x.Cluster != own && !slices.Contains(names, x.Name) {
+			return cmp.Or(x.Name, x.Cluster)
+		}
+	}
+	return ""
 }

@@ -605,3 +605,44 @@ func TestACommandOverridesASettingUntilThatChanges(t *testing.T) {
 		n.awaitText(backupPath, `"keep":3`)
 	})
 }
+
+func TestEmptiedSitesFoundNoPrimaryBesideAFurtherSite(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		d := describe(w, 1, false)
+		pair := w.Nodes()
+		d.change(removeBackups)
+		for _, n := range pair {
+			n.ServeLink()
+			n.Start()
+		}
+		w.AwaitReady()
+		far := w.addSiteOfGroups("c", 1, 1).Nodes[0]
+		far.ServeLink()
+		far.Config.SiteName = "c"
+		far.Config.Standby = true
+		far.Config.LinkSource = pair[0].Name + linkPort
+		far.Config.LinkTokenFile = far.Config.LinkFenceTokenFile
+		far.Start()
+		pair[0].awaitText("/api/problems", "It lacks the site c.")
+		for _, n := range pair {
+			n.Config.Sites += ",c=" + far.Name + linkPort
+			n.Stop()
+			n.Start()
+			w.AwaitReady()
+		}
+		time.Sleep(noticeTime)
+		w.Must("the settings are in force", d.inForce())
+		d.sendOne(pair[0])
+		far.awaitWorkCount(1)
+
+		d.wipe(pair...)
+		far.awaitSubmit(http.MethodPost, "/api/link/promote?force=true", "")
+		d.apply(pair)
+		w.Await("the founder waits", func() error { return pair[0].shows("/health/ready", false, "site c may have the data") })
+		d.wantAll(far.Site)
+	})
+}
+
+func removeBackups(c *config.Config) {
+	c.BackupTo, c.BackupS3Endpoint, c.BackupS3Region, c.BackupS3CredentialsFile = "", "", "", ""
+}
