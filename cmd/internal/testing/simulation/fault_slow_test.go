@@ -12,16 +12,18 @@ func exactReplay(*World) bool { return replay.Exact() }
 // PauseNode is the fault in which a node's process stands still, as after SIGSTOP or during the
 // migration of its virtual machine. Its connections stay open, and its clock keeps running.
 func PauseNode(w *World, random *rand.Rand) (end func()) {
-	return harmNode(w, random, func(n *Node) func() {
-		p := n.process
-		w.Eventf("%s is paused", n.Name)
-		n.paused.Store(p)
-		p.goroutines.Pause()
-		return func() {
-			w.Eventf("%s continues", n.Name)
-			p.resume()
-		}
-	})
+	return harmNode(w, random, (*Node).freeze)
+}
+
+func (n *Node) freeze() (thaw func()) {
+	p := n.process
+	n.world.Eventf("%s is paused", n.Name)
+	n.paused.Store(p)
+	p.goroutines.Pause()
+	return func() {
+		n.world.Eventf("%s continues", n.Name)
+		p.resume()
+	}
 }
 
 // StallGoroutines is the fault in which single goroutines of a node stand still for longer than

@@ -61,3 +61,20 @@ func TestADirectConnectionCountsAfterItHasClosed(t *testing.T) {
 		w.allAnswer(`"protected":true`, `"noticing":0`, `"recent_direct_hosts":1`)
 	})
 }
+
+func TestASidecarReachesAFrozenPrimaryThatHasBecomeTheStandby(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		sites := w.AddNamedSites(1, 1)
+		w.AddWitness()
+		w.StartSites()
+		w.EnableFailover(sites[0])
+		app := startBehindSidecar("app", w.Nodes(), false, false)
+		w.allAnswer(`"protected":true`)
+		thaw := sites[0].Nodes[0].freeze()
+		w.Must("send a request that stalls", app.request())
+		thaw()
+		w.AwaitProtected(sites[1])
+		time.Sleep(time.Minute)
+		w.allAnswer(`"protected":true`)
+	})
+}
