@@ -4,6 +4,7 @@ package migration
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -11,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -24,6 +26,11 @@ import (
 
 // balancer returns an address whose connections go to the first of some others that accepts them.
 func balancer(t *testing.T, to []string) string {
+	return balancerBy(t, func() []string { return to })
+}
+
+// balancerBy is like balancer, but asks for the addresses at each connection.
+func balancerBy(t *testing.T, to func() []string) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -34,7 +41,7 @@ func balancer(t *testing.T, to []string) string {
 		_ = a.Close()
 	}
 	serve := func(client net.Conn) {
-		for _, address := range to {
+		for _, address := range to() {
 			if node, err := net.Dial("tcp", address); err == nil {
 				go relay(client, node)
 				relay(node, client)
@@ -143,4 +150,32 @@ func TestAMigrationFromAClusterWithTLSOutlastsTheKillOfANode(t *testing.T) {
 	arriving.await(t, arriving.confirmed.Load())
 	leaving.await(t, leaving.confirmed.Load())
 	t.Log(p.migrate("status"))
+}
+
+// The first connection of a migration holds its lock. The killed node has all others, and so the queues that they declare.
+func TestTheCopyOfAnIdleTransientQueueReturnsAfterTheKillOfItsNode(t *testing.T) {
+	nodes := harness.StartConfiguredRabbitMQs(t, make([]string, 3))
+	p := brokers{nodes[0], harness.StartNode(t, harness.Options{})}.pair(t, "transient")
+	address := func(node int) string {
+		return strings.TrimSuffix(strings.TrimPrefix(nodes[node].URL, "amqp://guest:guest@"), "/")
+	}
+	from := balancerBy(t, func() []string {
+		if strings.Contains(p.askRabbitMQ("GET", "/api/queues/transient?columns=exclusive", ""), "true") {
+			return []string{address(2), address(0)}
+		}
+		return []string{address(0)}
+	})
+	_, err := p.node.Command(t.Context(), "migrate", "start", "--vhosts", p.vhost,
+		"--from", "amqp://guest:guest@"+from, "--from-admin", nodes[0].Admin)
+	p.must(err)
+	ch := p.channel(p.here)
+	_, err = ch.QueueDeclare("idle", false, false, false, false, nil)
+	p.must(errors.Join(err, ch.QueueBind("idle", "idle", "amq.topic", false, nil)))
+	p.awaitRoutable(p.there, "idle")
+	if place := p.askRabbitMQ("GET", "/api/queues/transient/idle?columns=node", ""); !strings.Contains(place, "2@") {
+		t.Fatalf("the copy is at %s", place)
+	}
+	nodes[2].Kill9()
+	nodes[2].Start() // only now does RabbitMQ delete the queue
+	p.awaitRoutable(p.there, "idle")
 }

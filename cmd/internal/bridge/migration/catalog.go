@@ -26,7 +26,7 @@ type Listing string
 // that of all vhosts is not.
 const (
 	Queues Listing = "/api/queues/VHOST?enable_queue_totals=true&columns=name,type,state,durable,auto_delete,exclusive,arguments," +
-		"effective_policy_definition,consumers,messages,messages_ready,message_bytes_ready"
+		"effective_policy_definition,node,consumers,messages,messages_ready,message_bytes_ready"
 	Exchanges  Listing = "/api/exchanges/VHOST?columns=name,type,durable,auto_delete,internal,arguments,policy,messages_delayed"
 	Bindings   Listing = "/api/bindings/VHOST"
 	Clients    Listing = "/api/connections?columns=name,vhost,user,protocol,client_properties"
@@ -90,6 +90,7 @@ func (t table) decode() (amqp.Table, error) {
 // queue is a row of a listing. RabbitMQ's counts are some seconds old.
 type queue struct {
 	Name, Type, State  string
+	Node               string
 	Durable, Exclusive bool
 	AutoDelete         bool `json:"auto_delete"`
 	Arguments          table

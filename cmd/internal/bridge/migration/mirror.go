@@ -22,11 +22,12 @@ type mirror struct {
 	objects [2]agreed.Objects           // of the current survey, before the mirror's changes
 	missing map[agreed.Object]time.Time // since when one broker lacks an object that both have had
 	idle    map[string]bool             // the queues that had no consumer after the other broker had lost them
+	watched map[string]bool             // the transient queues at RabbitMQ whose node cannot stop without ending the pair
 	begun   bool                        // it has had a survey
 }
 
 func newMirror(p *pair, record *record) *mirror {
-	return &mirror{pair: p, record: record, missing: map[agreed.Object]time.Time{}, idle: map[string]bool{}}
+	return &mirror{pair: p, record: record, missing: map[agreed.Object]time.Time{}, idle: map[string]bool{}, watched: map[string]bool{}}
 }
 
 func copyAt(s side) agreed.Copy { return agreed.Copy(s) }
@@ -102,6 +103,7 @@ func (m *mirror) forget(s *survey) {
 		return (m.objects[there][o] == 0) == (m.objects[here][o] == 0)
 	})
 	maps.DeleteFunc(m.idle, func(name string, _ bool) bool { return m.missing[queueObject(name)].IsZero() })
+	maps.DeleteFunc(m.watched, func(name string, _ bool) bool { return s.at[here].queues[name] == nil })
 	if m.begun {
 		return
 	}
@@ -181,13 +183,17 @@ func (m *mirror) adjustQueue(s *survey, from side, q *queue) {
 		e.Copy = agreed.NoCopy
 		m.record.Entries[o.Key()] = e
 	}
-	if s.at[to].queues[q.Name] != nil {
+	if other := s.at[to].queues[q.Name]; other != nil {
+		if lock := s.at[to].queues[m.lockName]; to == there && !other.Durable {
+			m.watched[q.Name] = lock != nil && lock.Node == other.Node
+		}
 		m.sawBoth(o)
 		return
 	}
 	orphaned := m.longMissing(s, o) && e.Copy == copyAt(from)
-	// A transient queue ends by itself only with its node, which ends the pair too. Otherwise a client has deleted it.
-	copyEnded := e.Copy == copyAt(to) && (q.temporary() || !m.begun)
+	// A transient queue ends with its node. Taking that for a client's deletion would lose all later publishes at its broker.
+	nodeMayHaveStopped := !m.begun || (to == there && !q.Durable && !m.watched[q.Name])
+	copyEnded := e.Copy == copyAt(to) && (q.temporary() || nodeMayHaveStopped)
 	needed := consumed || copyEnded || (m.emptied() == from && q.Messages > 0)
 	// A consumer makes a queue new again, unless it may already have been there at the deletion, or belong to a trial.
 	revived := consumed && (m.idle[q.Name] || (e.Run != m.o.Run && e.Run != agreed.Imported))
@@ -211,6 +217,7 @@ func (m *mirror) copyHalf(s *survey, to side, q *queue) {
 		return
 	}
 	m.copied(queueObject(q.Name), to)
+	delete(m.watched, q.Name)
 	for _, b := range s.at[to.other()].byQueue[q.Name] {
 		if !s.at[to].missesLastingEnd(b, s.at[to.other()]) || isNew(m.record.Entries[exchangeObject(b.Source).Key()], to) {
 			delete(m.record.Entries, b.object().Key())

@@ -38,6 +38,8 @@ type pair struct {
 	*Migration
 	at     [2]connections
 	prefix string // OwnPrefix and the pair's id
+	// lockName is the name of the exclusive queue of the connection whose loss ends the pair.
+	lockName string
 
 	// linked ends when a broker is lost, or the pair is closed.
 	linked context.Context
@@ -116,10 +118,10 @@ func (p *pair) lock(ctx context.Context) (err error) {
 	}
 	p.prefix = ownName(names[there], cmp.Or(p.o.ID, names[here])) + "."
 	slices.Sort(names)
-	lock := ownName(names...)
+	p.lockName = ownName(names...)
 	for s := range p.at {
 		err := p.at[s].lock.Do(ctx, func(ch *amqp.Channel) error {
-			_, err := ch.QueueDeclare(lock, false, false, true, false, nil)
+			_, err := ch.QueueDeclare(p.lockName, false, false, true, false, nil)
 			return err
 		})
 		if bridge.Locked(err) {
@@ -131,7 +133,7 @@ func (p *pair) lock(ctx context.Context) (err error) {
 			p.at[s].About, err = p.at[s].lock.Connect(ctx)
 		}
 		if err != nil {
-			return fmt.Errorf("cannot declare the queue '%s' at %s: %w", lock, p.ends[s].Name, err)
+			return fmt.Errorf("cannot declare the queue '%s' at %s: %w", p.lockName, p.ends[s].Name, err)
 		}
 	}
 	return nil
