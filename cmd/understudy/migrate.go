@@ -123,12 +123,13 @@ func errorOfBlockers(blockers []migrate.Finding) error {
 }
 
 // printFindings prints the tables of a check. where is the title for the broker to which the clients move.
-func printFindings(c *client, where string, blockers, differences, notCarried, caveats []migrate.Finding) error {
+func printFindings(c *client, where string, blockers, differences, notCarried, unseen, caveats []migrate.Finding) error {
 	row := func(f migrate.Finding) []any { return []any{f.What, f.Remedy} }
 	return errors.Join(
 		section(c, []string{"BLOCKER", "REMEDY"}, rowsOf(blockers, row)),
 		section(c, []string{"DIFFERENT", where}, rowsOf(differences, row)),
 		section(c, []string{"NOT CARRIED", "DURING THE MIGRATION"}, rowsOf(notCarried, row)),
+		section(c, []string{"NOT CARRIED, AND NOT VISIBLE TO THIS CHECK", "IF YOU HAVE ONE"}, rowsOf(unseen, row)),
 		section(c, []string{"CARRIED WITH A CAVEAT", "DURING THE MIGRATION"}, rowsOf(caveats, row)))
 }
 
@@ -166,7 +167,7 @@ func printReport(c *client, r *migrate.Report) error {
 	setting := func(name string) []any { return []any{name, cmp.Or(r.Settings[name], "off")} }
 	olderRule := func(name string) []any { return []any{name, r.OlderRules[name]} }
 	err := errors.Join(
-		printFindings(c, "HERE", r.InTheWay, r.Differs, r.NotCarried, r.Caveats),
+		printFindings(c, "HERE", r.InTheWay, r.Differs, r.NotCarried, r.Unseen, r.Caveats),
 		section(c, []string{"SETTING FOR THE OLDER RULES", "VALUE"}, rowsOf(slices.Sorted(maps.Keys(r.OlderRules)), olderRule)),
 		section(c, []string{"SETTING", "VALUE"}, rowsOf(slices.Sorted(maps.Keys(r.Settings)), setting)),
 		section(c, []string{"NO EFFECT HERE"}, rowsOf(r.Ignored, func(key string) []any { return []any{key} })))

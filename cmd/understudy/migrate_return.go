@@ -26,7 +26,7 @@ func checkReturn() *cobra.Command {
 			}
 			err = c.result(r, "RabbitMQ %s at %s", console.Cell(r.Version), there.URL)
 			if err == nil && !c.json {
-				err = printFindings(c, "AT RABBITMQ", r.InTheWay, r.Differs, r.NotCarried, r.Caveats)
+				err = printFindings(c, "AT RABBITMQ", r.InTheWay, r.Differs, r.NotCarried, r.Unseen, r.Caveats)
 			}
 			return cmp.Or(err, errorOfBlockers(r.InTheWay))
 		}))
@@ -51,7 +51,7 @@ func exportReturn() *cobra.Command {
 			if err := c.result(r, "Wrote %s for RabbitMQ %s.", args[0], console.Cell(r.Version)); err != nil || c.json {
 				return err
 			}
-			return printFindings(c, "", r.InTheWay, nil, nil, nil)
+			return printFindings(c, "", r.InTheWay, nil, nil, nil, nil)
 		}))
 	cmd.Long = `Export the definitions for the version and the plugins of the RabbitMQ at URL. The file lacks whatever that
 RabbitMQ would refuse, and "migrate return check" names it. The file is written even if there are blockers.`

@@ -26,6 +26,8 @@ func testAll(t *testing.T, rabbit *harness.RabbitMQ) {
 	t.Run("applications move in random orders", b.applicationsMove)
 	t.Run("interruptions lose nothing", b.interruptionsLoseNothing)
 	t.Run("an expiring queue outlasts a busy consumer", b.expiringQueueOutlastsABusyConsumer)
+	t.Run("clients that are not carried move together", b.clientsMoveTogether)
+	t.Run("publishers move before a subscriber that unbinds", b.publishersMoveBeforeASubscriberThatUnbinds)
 	t.Run("a job gains no expiration", b.jobGainsNoExpiration)
 	t.Run("an auto-delete queue outlasts a kill", b.autoDeleteQueueOutlastsAKill)
 	t.Run("an auto-delete queue outlasts a restart", b.autoDeleteQueueOutlastsARestart)

@@ -29,6 +29,8 @@ type Report struct {
 	// Caveats, all messages arrive, but with a difference.
 	NotCarried []Finding `json:"not_carried"`
 	Caveats    []Finding `json:"caveats"`
+	// Unseen are further uses that are not carried. Only the operator can tell whether they occur.
+	Unseen []Finding `json:"unseen"`
 	// Settings are the equivalents of RabbitMQ's configuration, without passwords, if it was given.
 	Settings map[string]string `json:"settings,omitempty"`
 	// OlderRules are the settings that restore the rules of RabbitMQ's version.
@@ -84,6 +86,7 @@ func Check(get Get, rules definitions.State, conf *rabbitkeys.Result) (*Report, 
 	r.OlderRules = map[string]string{}
 	r.NotCarried = b.notCarried()
 	r.Caveats = b.findSplits(caveats)
+	r.Unseen = unseen
 	for _, fault := range plan.LeftOut {
 		r.InTheWay = append(r.InTheWay, finding(fault, "change it in RabbitMQ, or skip it with migrate import --skip-refused"))
 	}

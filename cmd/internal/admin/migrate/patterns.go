@@ -158,9 +158,7 @@ var caveats = []split{
 	},
 	{"queue", anyQueue, "at RabbitMQ, user_id becomes the header x-original-user-id, unless the user of --from has the tag impersonator"},
 	{"queue", anyQueue, "the property expiration starts again for a message from RabbitMQ, and has the remaining lifetime for one to RabbitMQ"},
-	{"queue", anyQueue, "each broker reports and purges only its own part, so an autoscaler must read both"},
-	{"queue", anyQueue, "a consumer attracts messages only if it stays for some seconds: move briefer ones together with their publishers"},
-	{"queue", anyQueue, "if a subscriber unbinds when it stops, move its publishers first, because RabbitMQ's would miss it afterwards"},
+	{"queue", anyQueue, "each broker reports only its own part, so an autoscaler must read both"},
 	{
 		"queue that is exclusive and named by its client",
 		queuesWith(func(q *queue) bool { return q.Exclusive && !strings.HasPrefix(q.Name, "amq.") }),
@@ -196,6 +194,13 @@ var caveats = []split{
 		queuesWith(func(q *queue) bool { return q.has("dead-letter-exchange") && !q.has("dead-letter-routing-key") }),
 		"RabbitMQ does not reveal BCC keys, so a forwarded message is dead-lettered without them",
 	},
+}
+
+// unseen are the usages in which an application may miss messages, or get others, and that no listing shows.
+var unseen = []Finding{
+	finding("a queue whose consumers stay for only a moment", "messages are forwarded only to lasting consumers"+allTogether),
+	finding("a queue that an application purges", "a purge empties only one broker's part"+allTogether),
+	finding("a subscriber that unbinds when it stops", "the publishes at its former broker miss it afterwards: move its publishers first"),
 }
 
 var anyQueue = queuesWith(func(*queue) bool { return true })

@@ -17,6 +17,7 @@ type Return struct {
 	Differs    []Finding `json:"differs"`
 	NotCarried []Finding `json:"not_carried"`
 	Caveats    []Finding `json:"caveats"`
+	Unseen     []Finding `json:"unseen"`
 
 	export api.Definitions
 }
@@ -67,6 +68,7 @@ func CheckReturn(here, there Get) (_ *Return, err error) {
 	r.InTheWay = append(r.InTheWay, append(r.here.refusedRetries(), r.there.crowdedVhosts()...)...)
 	r.NotCarried = r.here.notCarried()
 	r.Caveats = r.here.findSplits(caveats)
+	r.Unseen = unseen
 	for _, s := range sessions {
 		if bridge.OwnsSession(s.ID) {
 			continue
