@@ -100,9 +100,9 @@ func (m *Machine) applyLinkGuard(x *entry.LinkGuard) {
 	}
 }
 
-// GuardedConfirms returns every vhost's confirm mode under automatic failover. Without a policy it
-// is sync. A policy of async is the operator's consent to loss, and acts as bounded. A Degrade of 0
-// stands for failover's default.
+// GuardedConfirms returns every vhost's confirm mode under automatic failover. Its default is sync.
+// A policy or a cluster mode of async is the operator's consent to loss, and acts as bounded.
+// A Degrade of 0 stands for failover's default.
 func (m *Machine) GuardedConfirms() (list []Confirm) {
 	cluster := m.clusterMode()
 	for _, v := range m.vhosts {

@@ -39,7 +39,8 @@ func automaticFailoverCommands() []*cobra.Command {
 	enable.Long = `Let the standby take over by itself when the primary is lost. Run it against the primary. Every node of both sites needs
 the setting witness, and an unpaired standby needs a fence token. The witness is tested from both sites first.
 
-From then on, a vhost without a link-confirm policy is synchronous. Run it again if the witness has lost its record.`
+From then on, a vhost is synchronous unless understudy standby mode or a link-confirm policy says otherwise.
+Run it again if the witness has lost its record.`
 	enable.Flags().DurationVar(&after, "after", 3*time.Second,
 		"how long the primary must be unreachable before the standby takes over, 3s to 10m")
 

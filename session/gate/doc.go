@@ -20,7 +20,7 @@
 // after the policy was set becomes the synchronous one. If it lacks entries and makes no progress for longer
 // than the policy allows, the gate is degraded until it catches up again. Nothing waits before a standby has caught
 // up once. With automatic failover the group's guard (entry.Guard) replaces these proposals, and a
-// vhost without a policy is in mode sync. So is one whose policy the standby does not have yet.
+// vhost is in mode sync unless a policy or the cluster's mode, which the standby has, says otherwise.
 //
 // A node without a replica takes the state, the policies and each entry's index from its feed
 // (FedGroup), and holds everything while it does not have them. Its readers of streams are stopped

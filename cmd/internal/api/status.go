@@ -9,8 +9,8 @@ type Status struct {
 	Summary string `json:"summary"` // one line: the worst problem, the first unknown, or "All is well"
 	Node    string `json:"node"`    // the answering node
 	Role    string `json:"role"`    // primary (also after a promotion), standby or fenced
-	Ready   bool   `json:"ready"`   // as /health/ready, whatever the disk's speed
-	Active  bool   `json:"active"`  // this node serves clients now: as /health/active, whatever the disk's speed
+	Ready   bool   `json:"ready"`   // as /health/ready, whatever the node's speed
+	Active  bool   `json:"active"`  // this node serves clients now: as /health/active, whatever the node's speed
 	// Site is the answering node's setting site-name.
 	Site string `json:"site,omitempty"`
 	// HistorySeconds is the longest time for which a node keeps removed messages; 0 if none does.

@@ -9,8 +9,6 @@ import (
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/cmd/internal/access/login"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
-	"github.com/understudy-mq/understudy/core"
 )
 
 // clientPort returns the options with which a kind of listener is served.
@@ -42,7 +40,7 @@ func (n *Node) adjustMQTT(o *endpoint.Options) {
 	o.HandshakeTimeout = time.Duration(n.cfg.MQTTLoginTimeout * float64(time.Second))
 	o.MQTT = n.cfg.MQTTOptions()
 	o.MQTT.MappedVhost = func(cert *x509.Certificate, local net.Addr) (string, error) {
-		return login.MappedVhost(n.globalParameter, cert, n.cfg.TLSLoginFrom, local)
+		return login.MappedVhost(n.groups.Parameter, cert, n.cfg.TLSLoginFrom, local)
 	}
 }
 
@@ -50,10 +48,4 @@ func (n *Node) adjustSTOMP(o *endpoint.Options) {
 	n.logins.Configure(o, amqp.STOMP)
 	o.HandshakeTimeout = time.Duration(n.cfg.STOMPLoginTimeout * float64(time.Second))
 	o.STOMP = n.cfg.STOMPOptions()
-}
-
-// globalParameter returns the JSON value of a global parameter, or "" if it is not set.
-func (n *Node) globalParameter(name string) (value string) {
-	n.groups.View(groups.System, func(m *core.Machine) { value = m.Parameter("", name) })
-	return value
 }

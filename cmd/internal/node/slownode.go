@@ -104,7 +104,7 @@ func (n *Node) stalled(group, entry uint64) error {
 func (n *Node) yieldTask() task.Task {
 	failedAt := map[uint64]time.Time{} // by group
 	released := false                  // only once, because a sidecar that knows no other node comes back
-	return task.Every("leaderships on a slow disk", yieldInterval, func(ctx context.Context) {
+	return task.Every("leaderships on a slow node", yieldInterval, func(ctx context.Context) {
 		successors := n.disk.Successors()
 		released = released && n.avoided(n.cfg.NodeID)
 		if len(successors) == 0 {

@@ -87,7 +87,7 @@ func (h *Health) Service() api.Status {
 	return facts.Service()
 }
 
-// PeerDisks returns the state of the other members' disks, from their last reports.
+// PeerDisks returns the other members' speeds, from their last reports.
 func (h *Health) PeerDisks() []nodespeed.Peer {
 	facts := h.memberFacts()
 	return facts.PeerDisks()

@@ -20,6 +20,12 @@ func (s *Set) View(id uint64, read func(*core.Machine)) bool {
 	return r != nil && r.view(true, read) == nil
 }
 
+// Parameter returns the JSON value of a global parameter, or "" if it is not set.
+func (s *Set) Parameter(name string) (value string) {
+	s.View(System, func(m *core.Machine) { value = m.Parameter("", name) })
+	return value
+}
+
 // TryView reads a local replica's state like View, but returns false instead of waiting while the
 // group is stuck applying an entry. It is for monitoring.
 func (s *Set) TryView(id uint64, read func(*core.Machine)) bool {

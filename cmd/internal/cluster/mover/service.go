@@ -37,7 +37,7 @@ type Options struct {
 
 	// Disk returns the usage of this node's disk in bytes, or zeros if it is not to be limited.
 	Disk func() (used, size uint64)
-	// Slow reports whether a member should be given no leadership, because its disk is slow.
+	// Slow reports whether a member should be given no leadership, because it is slow.
 	Slow func(node uint64) bool
 }
 

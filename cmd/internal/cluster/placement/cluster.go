@@ -51,7 +51,7 @@ type Node struct {
 	Draining   bool
 	ReplacedBy uint64        // the node that was added to take the place of this draining one, or 0
 	Down       time.Duration // how long it has been unreachable; 0 while it is reachable
-	Slow       bool          // its disk is slow, so it gives up every leadership that it gets
+	Slow       bool          // it therefore gives up every leadership that it gets
 
 	DiskUsed, DiskSize uint64 // bytes; both 0 if unknown
 }

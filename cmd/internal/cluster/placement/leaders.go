@@ -46,7 +46,7 @@ func (s *state) returnLeader(g *group) {
 }
 
 // mayLead reports whether n is as fit to lead as the group's leader, apart from its load.
-// A node whose disk runs full or is slow gives its leaderships away, and must not get them back.
+// A node that is slow, or whose disk runs full, gives its leaderships away, and must not get them back.
 func (g *group) mayLead(n *node) bool {
 	return n.usable() && !n.Slow && (g.rule.leads[n.zone] || !g.rule.leads[g.leader.zone]) && (!n.full() || g.leader.full())
 }

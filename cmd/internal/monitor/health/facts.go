@@ -289,7 +289,7 @@ type Report struct {
 	Fenced []string `json:"fenced,omitempty"`
 	// Settings are the sender's comparable settings, without defaults; nil from an older release.
 	Settings map[string]string `json:"settings,omitzero"`
-	// DiskSpeed is the state of the sender's disk; zero from an older release.
+	// DiskSpeed is the speed of the sender's disk, processor and network; zero from an older release.
 	DiskSpeed nodespeed.Report `json:"disk_speed,omitzero"`
 	// Capacity is the sender's Facts.Capacity; nil from an older release.
 	Capacity *api.Capacity `json:"capacity,omitempty"`

@@ -7,7 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/nodespeed"
 )
 
-// PeerDisks returns the state of the disks of the other members whose reports are current.
+// PeerDisks returns the speeds of the other members whose reports are current.
 func (c *Cluster) PeerDisks() (peers []nodespeed.Peer) {
 	for _, m := range c.answering() {
 		serves := m.Report.NotReady == "" && m.Fault == nil && !m.Proxy && !m.Draining

@@ -14,7 +14,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
-	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
@@ -108,14 +107,9 @@ func encode(v any) string {
 	return string(text)
 }
 
-func parameter(set *groups.Set, name string) (text string) {
-	set.View(groups.System, func(m *core.Machine) { text = m.Parameter("", name) })
-	return text
-}
-
 // load returns the value of a parameter, or the zero value if it is not set.
 func load[T any](set *groups.Set, name string) (value T) {
-	if text := parameter(set, name); text != "" {
+	if text := set.Parameter(name); text != "" {
 		_ = json.Unmarshal([]byte(text), &value) // only this package writes the parameter
 	}
 	return value
@@ -128,7 +122,7 @@ func store(ctx context.Context, set *groups.Set, name, text string) error {
 	command := entry.Append(nil, &entry.Parameter{Name: name, Value: text})
 	_, err := set.CatchUp(ctx, groups.System)
 	if err == nil {
-		err = set.Commit(ctx, groups.System, command, func() bool { return parameter(set, name) == text })
+		err = set.Commit(ctx, groups.System, command, func() bool { return set.Parameter(name) == text })
 	}
 	if err != nil {
 		return api.Unavailable{Err: fmt.Errorf("the cluster has not confirmed the change, so check before retrying: %w", err)}

@@ -123,7 +123,7 @@ func (s *Service) invite(r *http.Request) (none api.Invitation, err error) {
 // awaitedFormer returns the name of a site's former standby if only the blocked confirms keep this cluster from diverging
 // from it, and otherwise "". An empty site may be a promoted one whose volumes are not mounted. A witness would know.
 func (s *Service) awaitedFormer(site string) string {
-	witnessed := s.o.Site.Failover().Enabled() || parameter(s.o.Groups, recordPrefix+failoverName) == replacing
+	witnessed := s.o.Site.Failover().Enabled() || s.o.Groups.Parameter(recordPrefix+failoverName) == replacing
 	if witnessed || !slices.ContainsFunc(s.o.Groups.Data(), s.mayBlock) {
 		return ""
 	}

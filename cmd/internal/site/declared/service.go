@@ -21,7 +21,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
-	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/task"
 )
@@ -106,14 +105,9 @@ func (x *setting) digest() string {
 	return fmt.Sprintf("%x", sha256.Sum256(text))
 }
 
-func parameter(set *groups.Set, name string) (text string) {
-	set.View(groups.System, func(m *core.Machine) { text = m.Parameter("", name) })
-	return text
-}
-
 // record stores the digest of an applied value, or removes it if digest is empty.
 func record(ctx context.Context, set *groups.Set, name, digest string) error {
-	stored := func() bool { return parameter(set, recordPrefix+name) == digest }
+	stored := func() bool { return set.Parameter(recordPrefix+name) == digest }
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
 	if _, err := set.CatchUp(ctx, groups.System); err != nil || stored() {
@@ -174,7 +168,7 @@ func notInForce(name, why, remedy string) api.Problem {
 func (s *Service) reconcile(ctx context.Context, x *setting) (why, remedy string) {
 	const retries = "Remove the cause. The primary keeps trying."
 	wanted := x.digest()
-	switch applied := parameter(s.o.Groups, recordPrefix+x.name); {
+	switch applied := s.o.Groups.Parameter(recordPrefix + x.name); {
 	case x.invalid != nil:
 		return x.invalid.Error() + ".", retries
 	case wanted == applied && (wanted == "" || x.holds()):

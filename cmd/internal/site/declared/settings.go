@@ -43,12 +43,12 @@ func (s *Service) mode() setting {
 			Mode   string `json:"link-confirm"`
 			OnLoss string `json:"link-on-loss"`
 		}
-		_ = json.Unmarshal([]byte(parameter(s.o.Groups, api.ModeParameter)), &stored) // another value does not hold
+		_ = json.Unmarshal([]byte(s.o.Groups.Parameter(api.ModeParameter)), &stored) // another value does not hold
 		return stored.Mode == cfg.ReplicationMode && stored.OnLoss == cfg.ReplicationOnLoss
 	}
 	x.apply = func(ctx context.Context) error {
 		var stored, keys map[string]json.RawMessage
-		_ = json.Unmarshal([]byte(parameter(s.o.Groups, api.ModeParameter)), &stored) // it may be missing
+		_ = json.Unmarshal([]byte(s.o.Groups.Parameter(api.ModeParameter)), &stored) // it may be missing
 		_ = json.Unmarshal(wanted, &keys)
 		if chosen := stored[api.ModeSites]; chosen != nil { // no setting states these
 			keys[api.ModeSites] = chosen

@@ -172,13 +172,9 @@ func (j *job) worth(deployment string) int64 {
 func (x *Jobs) commit(ctx context.Context, name, value string) error {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
-	read := func() (text string) {
-		x.groups.View(groups.System, func(m *core.Machine) { text = m.Parameter("", name) })
-		return text
-	}
-	was := read()
+	was := x.groups.Parameter(name)
 	return x.groups.Commit(ctx, groups.System, entry.Append(nil, &entry.Parameter{Name: name, Value: value}), func() bool {
-		now := read()
+		now := x.groups.Parameter(name)
 		return now == value || now != was
 	})
 }

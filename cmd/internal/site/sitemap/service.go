@@ -102,10 +102,7 @@ func (s *Service) Deployment() string {
 // promotion, and resend the messages that it has given up.
 func RenewDeployment(ctx context.Context, set *groups.Set) error {
 	cmd := &entry.Parameter{Name: core.ParameterDeployment, Value: rand.Text()}
-	return set.Commit(ctx, groups.System, entry.Append(nil, cmd), func() (done bool) {
-		set.View(groups.System, func(m *core.Machine) { done = m.Parameter("", cmd.Name) == cmd.Value })
-		return done
-	})
+	return set.Commit(ctx, groups.System, entry.Append(nil, cmd), func() bool { return set.Parameter(cmd.Name) == cmd.Value })
 }
 
 func (s *Service) noteUse() {

@@ -120,10 +120,7 @@ func (b *Book) Left(peer string) {
 // summary has the counts for each standby cluster, without those of open connections.
 type summary map[string]api.PlanConnections
 
-func (b *Book) stored() (text string) {
-	b.groups.View(groups.System, func(m *core.Machine) { text = m.Parameter("", summaryParameter) })
-	return text
-}
+func (b *Book) stored() string { return b.groups.Parameter(summaryParameter) }
 
 // Counts returns the fields that do not count open connections, for a standby cluster. ok is false while the system
 // group is stuck.
