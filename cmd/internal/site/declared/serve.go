@@ -86,6 +86,12 @@ func (s *Service) state() State {
 			x.Replaced = append(x.Replaced, Primary{p.Former, p.Generation})
 		}
 	}
+	// There is no list of sites until an upgrade is finalized.
+	own := s.o.Groups.Link(groups.System)
+	if len(sites.Sites) == 0 && own.Role == core.RolePromoted && !own.Revived() && s.o.Site.Failover().Dismissed() {
+		x.Generation = own.Generation
+		x.Replaced = []Primary{{own.Source, own.SourceGeneration}}
+	}
 	return x
 }
 
@@ -111,7 +117,7 @@ func (s *Service) invite(r *http.Request) (none api.Invitation, err error) {
 		return none, errors.New("its confirms wait for the former standby, which may have been promoted. Give this site its volumes " +
 			"back. If they are permanently lost, run at the primary: understudy standby forget " + safetext.ShellWord(former))
 	}
-	if err := s.removeFormer(ctx); err != nil {
+	if err := s.removeFormer(ctx, site); err != nil {
 		return none, err
 	}
 	s.o.Audit(audit.Event{
@@ -150,7 +156,7 @@ func (s *Service) mayBlock(group uint64) bool {
 
 // removeFormer ends all waits for the other site's former cluster. Confirms, and the next promotion, would otherwise
 // depend on a standby that never returns.
-func (s *Service) removeFormer(ctx context.Context) error {
+func (s *Service) removeFormer(ctx context.Context, site string) error {
 	automatic := s.o.Config.Failover == config.FailoverAutomatic
 	enabled := automatic && s.o.Site.Failover().Enabled() // otherwise a command has turned it off, and must still win
 	if enabled {                                          // first, because the removal may turn failover off
@@ -158,7 +164,7 @@ func (s *Service) removeFormer(ctx context.Context) error {
 			return err
 		}
 	}
-	reader, err := s.o.Site.ReplaceStandby(ctx, automatic)
+	reader, err := s.o.Site.ReplaceStandby(ctx, site, automatic)
 	if err == nil && reader != "" {
 		err = s.o.Forget(ctx, reader)
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
-	"github.com/understudy-mq/understudy/cmd/internal/site/roster"
+	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/task"
 )
@@ -40,12 +40,12 @@ func (s *Service) watch(ctx context.Context) error {
 		return nil
 	case s.serves() != nil:
 		return task.Again
-	case s.o.Site.HasConnectedStandby():
+	case s.o.Site.HasConnectedStandbyAt(s.otherSite()): // a further site may follow a primary that was replaced
 		return task.After(idleInterval)
 	}
 	own := Primary{s.o.Node.ClusterID(), s.o.Groups.Link(groups.System).Generation}
 	survey := s.o.Asker.Survey(ctx, s.state())
-	successor, serving := survey.successor(own, s.o.Site.Sites()), survey.of(false, func(a Answer) bool { return a.Serves })
+	successor, serving := survey.successor(own, s.isOtherCluster), survey.of(false, func(a Answer) bool { return a.Serves })
 	switch {
 	case s.serves() != nil: // a switchover may have ended during the survey
 	case successor != nil:
@@ -59,11 +59,32 @@ func (s *Service) watch(ctx context.Context) error {
 	return task.Again
 }
 
+// otherSite returns the name of the pair's other site, or "".
+func (s *Service) otherSite() string {
+	pair, _ := s.o.Config.DeclaredSites()
+	for _, site := range pair {
+		if site.Name != s.o.Config.SiteName {
+			return site.Name
+		}
+	}
+	return ""
+}
+
+// isOtherCluster reports whether the list of sites has a cluster other than this one. Before an upgrade is finalized, the
+// retained logs take the place of that list.
+func (s *Service) isOtherCluster(cluster string) bool {
+	sites := s.o.Site.Sites()
+	if len(sites.Sites) == 0 {
+		_, retained := s.o.Site.StandbyPositions()[standby.ReaderName(cluster)]
+		return retained
+	}
+	return cluster != s.o.Node.ClusterID() && sites.Site(cluster).Cluster != ""
+}
+
 // successor returns a node of the other site whose data descends from the promotion of own's standby, or nil. That
 // standby must still be in own's list of sites. A primary that has since taken another has confirmed messages of its
 // own, and an old volume of the other site must not stop it.
-func (s *Survey) successor(own Primary, sites roster.List) *Answer {
-	isListed := func(cluster string) bool { return cluster != own.Cluster && sites.Site(cluster).Cluster != "" }
+func (s *Survey) successor(own Primary, isListed func(cluster string) bool) *Answer {
 	for _, a := range s.of(false, func(a Answer) bool { return a.Site == a.Listed && slices.Contains(a.Replaced, own) }) {
 		if isListed(a.Cluster) || slices.ContainsFunc(a.Replaced, func(p Primary) bool { return isListed(p.Cluster) }) {
 			return &a

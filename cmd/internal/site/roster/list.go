@@ -68,6 +68,19 @@ func (l *List) Site(cluster string) Site {
 // HasThirdSite reports whether a promotion can leave a site behind that takes no part in it.
 func (l *List) HasThirdSite() bool { return len(l.Sites) > 2 }
 
+// IsFurther reports whether a cluster is listed, and belongs neither to the primary nor to the site with a name. A cluster
+// without a name counts as that site's if it has the place in the pair, or if no other could.
+func (l *List) IsFurther(cluster, name string) bool {
+	s := l.Site(cluster)
+	unnamedPartner := s.Name == "" && (s.Paired || !l.HasThirdSite())
+	return s.Cluster != "" && s.Cluster != l.Primary && s.Name != name && !unnamedPartner
+}
+
+// HasFurther reports whether any cluster IsFurther.
+func (l *List) HasFurther(name string) bool {
+	return slices.ContainsFunc(l.Sites, func(s Site) bool { return l.IsFurther(s.Cluster, name) })
+}
+
 // Promotion returns the promotion that has replaced a primary.
 func (l *List) Promotion(former string, generation entry.Generation) (Promotion, bool) {
 	i := slices.IndexFunc(l.Promotions, func(p Promotion) bool { return p.Former == former && p.Generation == generation })

@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
+	"github.com/understudy-mq/understudy/cmd/internal/site/roster"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -65,13 +66,21 @@ func (s *Site) RemoveStandby(ctx context.Context, force bool) (reader string, er
 }
 
 // ReplaceStandby is RemoveStandby for another site whose nodes are all empty, and that is about to be invited again. It
-// leaves automatic failover on, unless confirms still wait under it and mayDisable is set. reader is "" if a third site stays.
-func (s *Site) ReplaceStandby(ctx context.Context, mayDisable bool) (reader string, err error) {
-	if err := errors.Join(s.groups.ReadOnly(), s.failover.Dismiss(ctx)); err != nil {
-		return "", err
+// leaves automatic failover on, unless confirms still wait under it and mayDisable is set. If a third site stays,
+// reader selects only the former primary, or is "".
+func (s *Site) ReplaceStandby(ctx context.Context, site string, mayDisable bool) (reader string, err error) {
+	sites, source := s.Sites(), s.groups.Link(groups.System).Source
+	err = s.groups.ReadOnly()
+	if err == nil && source != "" && !sites.IsFurther(source, site) { // a third site must still be fenced
+		reader = FormerName(source)
+		err = s.failover.Dismiss(ctx)
 	}
-	if err := s.o.Pairing.Revoke(ctx); err != nil || !s.awaitDisconnection(ctx, stopNoticeTime) {
-		return "", err
+	if err == nil {
+		err = s.o.Pairing.Revoke(ctx)
+	}
+	// A third site that is unreachable may have been promoted. Releasing the confirms that wait for it would make two primaries.
+	if err != nil || sites.HasFurther(site) || !s.awaitDisconnection(ctx, stopNoticeTime) {
+		return reader, err
 	}
 	if s.groups.Link(groups.System).Guard.Holds() {
 		if !mayDisable {
@@ -128,6 +137,14 @@ func (s *Site) awaitDisconnection(ctx context.Context, timeout time.Duration) bo
 // HasConnectedStandby reports whether a standby replicates from this cluster at present.
 func (s *Site) HasConnectedStandby() bool {
 	return slices.ContainsFunc(s.readers(), func(r health.Reader) bool { return r.Kind == health.KindStandby && r.Connected() })
+}
+
+// HasConnectedStandbyAt is HasConnectedStandby for one site.
+func (s *Site) HasConnectedStandbyAt(site string) bool {
+	sites := s.roster.Read()
+	return slices.ContainsFunc(s.readers(), func(r health.Reader) bool {
+		return r.Kind == health.KindStandby && r.Connected() && !sites.IsFurther(roster.ClusterOf(r.Name), site)
+	})
 }
 
 // releaseConfirms makes every group forget its synchronous standby. The next standby that catches

@@ -139,7 +139,8 @@ func (s *Site) splitBrain() (bool, string) {
 		!s.failover.Dismissed() && !s.failover.Automatic() { // after an automatic failover, the former primary cannot confirm publishes
 		return true, "the former primary has not confirmed that it is fenced"
 	}
-	if other := s.switchover.otherPrimary.Load(); other != nil && time.Since(other.at) < rivalMemory && !s.HasConnectedStandby() {
+	other := s.switchover.otherPrimary.Load()
+	if other != nil && time.Since(other.at) < rivalMemory && !s.HasConnectedStandbyAt(other.site) {
 		return true, "site " + other.site + " serves clients too"
 	}
 	return false, ""

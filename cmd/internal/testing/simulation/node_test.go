@@ -23,6 +23,8 @@ type Node struct {
 	Export rejoin.Export // used from the next start on; may be nil
 	// TuneRaft changes sizes that have no setting, from the next start on. It may be nil.
 	TuneRaft func(*replication.Options)
+	// Older is the number of feature levels that the node lacks, from the next start on.
+	Older uint64
 	// MayRefuse allows a start to fail, because an operator may have left unsuitable data.
 	MayRefuse bool
 

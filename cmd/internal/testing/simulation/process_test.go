@@ -67,6 +67,7 @@ func startProcess(n *Node) *process {
 		Export:  n.Export,
 		Fatal:   p.exit,
 
+		Newer:        -n.Older, // the sum with entry.Level wraps around
 		TuneRaft:     n.TuneRaft,
 		QuickHash:    true,
 		TaskFallback: 1000 * time.Hour, // so that a missed change shows as a lack of progress

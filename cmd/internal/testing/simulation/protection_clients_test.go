@@ -71,7 +71,8 @@ type idleApplication struct {
 	host    string
 	world   *World
 	dial    func() (*amqp.Connection, error)
-	channel *amqp.Channel // nil between requests
+	channel *amqp.Channel    // nil between requests
+	sidecar *sidecar.Sidecar // nil for a direct connection
 }
 
 func startIdleApplication(host string, n *Node, perRequest bool) *idleApplication {
@@ -99,7 +100,7 @@ func startBehindSidecar(host string, known []*Node, noDiscovery, perRequest bool
 		cancel()
 		_ = s.Shutdown(ctx) // it reports the connection that is still open
 	})
-	a := &idleApplication{host: host, world: w}
+	a := &idleApplication{host: host, world: w, sidecar: s}
 	a.dial = func() (*amqp.Connection, error) {
 		return amqp.DialConfig(known[0].AMQPURL(), amqp.Config{Dial: s.Dial})
 	}

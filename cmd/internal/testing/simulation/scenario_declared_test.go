@@ -606,43 +606,28 @@ func TestACommandOverridesASettingUntilThatChanges(t *testing.T) {
 	})
 }
 
-func TestEmptiedSitesFoundNoPrimaryBesideAFurtherSite(t *testing.T) {
+func TestAFormerPrimaryIsFencedAlsoBeforeAnUpgradeIsFinalized(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		d := describe(w, 1, false)
-		pair := w.Nodes()
-		d.change(removeBackups)
-		for _, n := range pair {
-			n.ServeLink()
+		d.change(func(c *config.Config) { c.ReplicationMode = "" })
+		former, present := d.Sites[0], d.Sites[1]
+		for _, n := range w.Nodes() {
+			n.Older = 1
 			n.Start()
 		}
 		w.AwaitReady()
-		far := w.addSiteOfGroups("c", 1, 1).Nodes[0]
-		far.ServeLink()
-		far.Config.SiteName = "c"
-		far.Config.Standby = true
-		far.Config.LinkSource = pair[0].Name + linkPort
-		far.Config.LinkTokenFile = far.Config.LinkFenceTokenFile
-		far.Start()
-		pair[0].awaitText("/api/problems", "It lacks the site c.")
-		for _, n := range pair {
-			n.Config.Sites += ",c=" + far.Name + linkPort
-			n.Stop()
-			n.Start()
-			w.AwaitReady()
+		d.sendOne(former.contact())
+		present.contact().awaitWorkCount(1)
+		time.Sleep(time.Minute) // the primary stores the position of its standby
+		giveBack := d.replaceVolumes(former)
+		d.takeOver(present)
+		d.apply(former.Nodes)
+		w.AwaitReady()
+		if sites := mustGet[api.Link](present.contact(), "/api/link").Roster; len(sites) > 0 {
+			w.Errorf("the upgrade is finalized: the sites are %+v", sites)
 		}
-		time.Sleep(noticeTime)
-		w.Must("the settings are in force", d.inForce())
-		d.sendOne(pair[0])
-		far.awaitWorkCount(1)
-
-		d.wipe(pair...)
-		far.awaitSubmit(http.MethodPost, "/api/link/promote?force=true", "")
-		d.apply(pair)
-		w.Await("the founder waits", func() error { return pair[0].shows("/health/ready", false, "site c may have the data") })
-		d.wantAll(far.Site)
+		giveBack()
+		former.contact().awaitText("/api/link", `"fenced":true`)
+		d.wantAll(present)
 	})
-}
-
-func removeBackups(c *config.Config) {
-	c.BackupTo, c.BackupS3Endpoint, c.BackupS3Region, c.BackupS3CredentialsFile = "", "", "", ""
 }

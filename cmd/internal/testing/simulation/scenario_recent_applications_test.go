@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"context"
+	"errors"
 	"net"
 	"testing"
 	"time"
@@ -76,5 +77,24 @@ func TestASidecarReachesAFrozenPrimaryThatHasBecomeTheStandby(t *testing.T) {
 		w.AwaitProtected(sites[1])
 		time.Sleep(time.Minute)
 		w.allAnswer(`"protected":true`)
+	})
+}
+
+func TestASidecarsStopWaitsOnlyForTheUnreachableStandbyThatIsTheSuccessor(t *testing.T) {
+	runCases(t, map[string]int{"successor": 1, "far site": 2}, func(w *World, down int) {
+		a, b, _ := threeSites(w)
+		app := startBehindSidecar("app", a.Nodes, false, true)
+		time.Sleep(noticeTime)
+		w.Sites[down].killNodes()
+		conn, err := app.dial()
+		w.Must("connect", err)
+		ch, err := conn.Channel()
+		w.Must("open a channel", err)
+		w.Must("publish", errors.Join(ch.Publish("", "app", false, false, amqp.Publishing{}), conn.Close()))
+		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+		defer cancel()
+		if err := app.sidecar.Drain(ctx); (err != nil) != (w.Sites[down] == b) {
+			w.Errorf("the result of the stop is %v", err)
+		}
 	})
 }
