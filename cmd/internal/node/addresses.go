@@ -108,7 +108,7 @@ func newSitemap(n *Node) *sitemap.Service {
 			return own
 		},
 		Referrals: func() wire.ClientAddresses { return advertised(n.site.Referrals()...) },
-		Standbys:  func() sitemap.Positions { return n.site.AwaitedPositions() },
+		Standbys:  func() sitemap.Positions { return n.site.StandbyPositions() },
 	})
 }
 

@@ -106,11 +106,14 @@ func (s *Service) serves() error {
 // invite makes room for a new standby at the other site, all of whose nodes are empty, and invites it.
 func (s *Service) invite(r *http.Request) (none api.Invitation, err error) {
 	ctx, site := r.Context(), r.URL.Query().Get("site")
-	sites, _ := s.o.Config.DeclaredSites()
+	sites, further := s.o.Config.DeclaredSites()
 	if site == s.o.Config.SiteName || !slices.ContainsFunc(sites, func(x config.Site) bool { return x.Name == site }) {
 		return none, errors.New("its setting sites does not have the caller's site as the other one")
 	}
 	if err := s.serves(); err != nil {
+		return none, err
+	}
+	if err := s.o.Site.MayReplace(site, len(further) > 0); err != nil {
 		return none, err
 	}
 	if former := s.awaitedFormer(site); former != "" {

@@ -100,21 +100,6 @@ func (s *Site) StandbyPositions() map[string]map[uint64]uint64 {
 	return positions
 }
 
-// AwaitedPositions is StandbyPositions without the unreachable standbys other than the successor. Sidecars would keep every
-// publish for a far site that is down, and report a possible loss although the successor has them all.
-func (s *Site) AwaitedPositions() map[string]map[uint64]uint64 {
-	positions, successor := s.StandbyPositions(), s.promotable()
-	if positions[successor] == nil {
-		return positions
-	}
-	for _, h := range s.groups.Node().Holds() {
-		if r := (health.Reader{LinkHold: linkHold(h)}); h.Name != successor && !r.Connected() {
-			delete(positions, h.Name)
-		}
-	}
-	return positions
-}
-
 // linkNotes records the positions of standbys and backups.
 type linkNotes struct{ s *Site }
 

@@ -1,6 +1,7 @@
 package standby
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,6 +64,27 @@ func (s *Site) RemoveStandby(ctx context.Context, force bool) (reader string, er
 		return "", api.Unavailable{Err: err}
 	}
 	return EveryStandby, nil
+}
+
+// MayReplace returns why ReplaceStandby could harm a third site, or nil. listsFurther reports whether the settings name one.
+// The replacement revokes the pinned keys, ends the fencing of the former primary and releases confirms. If any of those
+// concerned a third site that serves, there would be two primaries without a warning.
+func (s *Site) MayReplace(site string, listsFurther bool) error {
+	sites, own := s.Sites(), s.groups.Link(groups.System)
+	pairedFurther := func(x roster.Site) bool { return x.Paired && sites.IsFurther(x.Cluster, site) }
+	switch {
+	case len(sites.Sites) == 0 && (listsFurther || len(s.StandbyPositions()) > 1):
+		return errors.New("it cannot tell its standbys apart before its upgrade is finalized. Run there: understudy upgrade finish")
+	case len(sites.Sites) > 0 && (sites.Primary != s.o.Node.ClusterID() || sites.Generation != own.Generation):
+		return errors.New("it has yet to update its list of sites")
+	case sites.IsFurther(own.Source, site) && !s.failover.Dismissed() && (s.conductor == nil || !s.sourceIsFenced()):
+		return errors.New("its former primary is a further site, and is not known to be fenced. Let the two reach each other. " +
+			"If that site is permanently lost, run at the primary: understudy standby unpair --force")
+	case slices.ContainsFunc(sites.Sites, pairedFurther):
+		return errors.New("a further site replicates by its invitation, which a new one would cancel. Stop that site, run " +
+			"understudy standby unpair at the primary, and set it up again with tokens")
+	}
+	return nil
 }
 
 // ReplaceStandby is RemoveStandby for another site whose nodes are all empty, and that is about to be invited again. It
@@ -141,9 +163,11 @@ func (s *Site) HasConnectedStandby() bool {
 
 // HasConnectedStandbyAt is HasConnectedStandby for one site.
 func (s *Site) HasConnectedStandbyAt(site string) bool {
-	sites := s.roster.Read()
+	sites, names := s.roster.Read(), s.siteNames() // there is no list until an upgrade is finalized
 	return slices.ContainsFunc(s.readers(), func(r health.Reader) bool {
-		return r.Kind == health.KindStandby && r.Connected() && !sites.IsFurther(roster.ClusterOf(r.Name), site)
+		cluster := roster.ClusterOf(r.Name)
+		isThere := cmp.Or(names[cluster], site) == site && !sites.IsFurther(cluster, site)
+		return r.Kind == health.KindStandby && r.Connected() && isThere
 	})
 }
 

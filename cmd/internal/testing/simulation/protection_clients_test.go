@@ -71,8 +71,7 @@ type idleApplication struct {
 	host    string
 	world   *World
 	dial    func() (*amqp.Connection, error)
-	channel *amqp.Channel    // nil between requests
-	sidecar *sidecar.Sidecar // nil for a direct connection
+	channel *amqp.Channel // nil between requests
 }
 
 func startIdleApplication(host string, n *Node, perRequest bool) *idleApplication {
@@ -100,7 +99,7 @@ func startBehindSidecar(host string, known []*Node, noDiscovery, perRequest bool
 		cancel()
 		_ = s.Shutdown(ctx) // it reports the connection that is still open
 	})
-	a := &idleApplication{host: host, world: w, sidecar: s}
+	a := &idleApplication{host: host, world: w}
 	a.dial = func() (*amqp.Connection, error) {
 		return amqp.DialConfig(known[0].AMQPURL(), amqp.Config{Dial: s.Dial})
 	}

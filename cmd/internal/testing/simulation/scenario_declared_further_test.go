@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -9,8 +10,9 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 )
 
-// startWithFurtherSite starts a described pair without backups, and adds a further standby as the manual says.
-func startWithFurtherSite(w *World, mode string) (d *description, primary, standby, far *Node) {
+// startWithFurtherSite starts a described pair without backups, and adds a further standby as the manual says. With older,
+// the upgrade is not finalized.
+func startWithFurtherSite(w *World, mode string, older uint64) (d *description, primary, standby, far *Node) {
 	d = describe(w, 1, false)
 	d.change(func(c *config.Config) {
 		c.ReplicationMode = mode
@@ -19,6 +21,7 @@ func startWithFurtherSite(w *World, mode string) (d *description, primary, stand
 	pair := w.Nodes()
 	for _, n := range pair {
 		n.ServeLink()
+		n.Older = older
 		n.Start()
 	}
 	w.AwaitReady()
@@ -28,8 +31,12 @@ func startWithFurtherSite(w *World, mode string) (d *description, primary, stand
 	far.Config.Standby = true
 	far.Config.LinkSource = pair[0].Name + linkPort
 	far.Config.LinkTokenFile = far.Config.LinkFenceTokenFile
+	far.Older = older
 	far.Start()
-	pair[0].awaitText("/api/problems", "It lacks the site c.")
+	w.AwaitReady()
+	if older == 0 {
+		pair[0].awaitText("/api/problems", "It lacks the site c.")
+	}
 	for _, n := range pair {
 		n.Config.Sites += ",c=" + far.Name + linkPort
 		n.Stop()
@@ -45,7 +52,7 @@ func startWithFurtherSite(w *World, mode string) (d *description, primary, stand
 
 func TestEmptiedSitesFoundNoPrimaryBesideAFurtherSite(t *testing.T) {
 	Run(t, 1, func(w *World) {
-		d, primary, standby, far := startWithFurtherSite(w, "sync")
+		d, primary, standby, far := startWithFurtherSite(w, "sync", 0)
 		d.wipe(primary, standby)
 		far.awaitSubmit(http.MethodPost, "/api/link/promote?force=true", "")
 		d.apply([]*Node{primary, standby})
@@ -56,7 +63,7 @@ func TestEmptiedSitesFoundNoPrimaryBesideAFurtherSite(t *testing.T) {
 
 func TestAnEmptySiteReleasesNoConfirmsThatWaitForAFurtherSite(t *testing.T) {
 	Run(t, 1, func(w *World) {
-		d, primary, standby, far := startWithFurtherSite(w, "sync")
+		d, primary, standby, far := startWithFurtherSite(w, "sync", 0)
 		primary.mustSubmit(http.MethodPut, "/api/global-parameters/"+api.ModeParameter, `{"value":{"link-confirm":"sync","sites":["a","c"]}}`)
 		primary.Site.awaitSynchronous(far.Site)
 		partition(w, []string{far.Name}, []string{primary.Name, standby.Name})
@@ -74,8 +81,12 @@ func TestAnEmptySiteReleasesNoConfirmsThatWaitForAFurtherSite(t *testing.T) {
 }
 
 func TestAFurtherSiteKeepsNoFormerPrimaryFromFencingItself(t *testing.T) {
-	Run(t, 1, func(w *World) {
-		d, former, present, far := startWithFurtherSite(w, "")
+	runCases(t, map[string]uint64{"finalized": 0, "not finalized": 1}, func(w *World, older uint64) {
+		d, former, present, far := startWithFurtherSite(w, "", older)
+		present.Config.Sites, _, _ = strings.Cut(present.Config.Sites, ",c=") // or it would take no standby before the finalization
+		present.Stop()
+		present.Start()
+		time.Sleep(noticeTime)
 		partition(w, []string{far.Name}, []string{present.Name})
 		giveBack := d.replaceVolumes(former.Site)
 		d.takeOver(present.Site)
@@ -85,8 +96,41 @@ func TestAFurtherSiteKeepsNoFormerPrimaryFromFencingItself(t *testing.T) {
 		present.Stop()
 		giveBack()
 		far.Start()
-		w.AwaitStandbys(former.Site, far.Site)
+		far.awaitText("/api/link", `"state":"following"`)
 		present.Start()
 		former.awaitText("/api/link", `"fenced":true`)
+	})
+}
+
+func TestAnEmptySiteWaitsBesideAFurtherOneUntilTheUpgradeIsFinalized(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		d, primary, standby, far := startWithFurtherSite(w, "", 1)
+		far.Stop()
+		d.wipe(standby)
+		standby.Start()
+		w.Await("the empty site waits", func() error { return standby.shows("/health/ready", false, "understudy upgrade finish") })
+		if holds := mustGet[api.Link](primary, "/api/link").Holds; len(holds) != 2 {
+			w.Errorf("the primary retains its log for %+v", holds)
+		}
+	})
+}
+
+func TestAnEmptySiteEndsNoFencingOfAFurtherSite(t *testing.T) {
+	Run(t, 2, func(w *World) {
+		d, primary, standby, far := startWithFurtherSite(w, "", 0)
+		far.Site.takeOver(primary.Site)
+		w.AwaitStandbys(far.Site, standby.Site)
+		heal := partition(w, []string{far.Name}, []string{primary.Name, standby.Name})
+		d.wipe(standby)
+		standby.Start()
+		time.Sleep(noticeTime)
+		primary.awaitSubmit(http.MethodPost, "/api/link/promote?force=true", "")
+		w.Await("the empty site waits", func() error { return standby.shows("/health/ready", false, "is not known to be fenced") })
+		w.Must("the risk is reported", primary.shows("/api/link", true, `"split_brain_suspected":true`))
+		heal()
+		w.AwaitStandbys(primary.Site, standby.Site)
+		if far.admitsClient() == nil {
+			w.Errorf("the further site still serves")
+		}
 	})
 }

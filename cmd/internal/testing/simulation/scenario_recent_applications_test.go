@@ -2,8 +2,8 @@ package simulation
 
 import (
 	"context"
-	"errors"
 	"net"
+	"net/http"
 	"testing"
 	"time"
 
@@ -80,21 +80,20 @@ func TestASidecarReachesAFrozenPrimaryThatHasBecomeTheStandby(t *testing.T) {
 	})
 }
 
-func TestASidecarsStopWaitsOnlyForTheUnreachableStandbyThatIsTheSuccessor(t *testing.T) {
-	runCases(t, map[string]int{"successor": 1, "far site": 2}, func(w *World, down int) {
-		a, b, _ := threeSites(w)
-		app := startBehindSidecar("app", a.Nodes, false, true)
+func TestASidecarKeepsItsPublishesForAFarSiteThatIsDown(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		a, b, c := threeSites(w)
+		a.contact().storeWork(1)
+		c.contact().awaitWorkCount(1)
+		app := startBehindSidecar("app", w.Nodes(), false, false)
 		time.Sleep(noticeTime)
-		w.Sites[down].killNodes()
-		conn, err := app.dial()
-		w.Must("connect", err)
-		ch, err := conn.Channel()
-		w.Must("open a channel", err)
-		w.Must("publish", errors.Join(ch.Publish("", "app", false, false, amqp.Publishing{}), conn.Close()))
-		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-		defer cancel()
-		if err := app.sidecar.Drain(ctx); (err != nil) != (w.Sites[down] == b) {
-			w.Errorf("the result of the stop is %v", err)
-		}
+		c.killNodes()
+		w.Must("publish", app.channel.Publish("", "work", false, false, amqp.Publishing{}))
+		time.Sleep(30 * time.Second)
+		a.killNodes()
+		b.killNodes()
+		c.Start()
+		c.contact().awaitSubmit(http.MethodPost, "/api/link/promote?force=true", "")
+		c.contact().awaitWorkCount(2)
 	})
 }
