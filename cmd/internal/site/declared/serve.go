@@ -113,7 +113,7 @@ func (s *Service) invite(r *http.Request) (none api.Invitation, err error) {
 	if err := s.serves(); err != nil {
 		return none, err
 	}
-	if err := s.o.Site.MayReplace(site, len(further) > 0); err != nil {
+	if err := s.o.Site.MayReplace(site, further); err != nil {
 		return none, err
 	}
 	if former := s.awaitedFormer(site); former != "" {

@@ -66,14 +66,20 @@ func (s *Site) RemoveStandby(ctx context.Context, force bool) (reader string, er
 	return EveryStandby, nil
 }
 
-// MayReplace returns why ReplaceStandby could harm a third site, or nil. listsFurther reports whether the settings name one.
+// MayReplace returns why ReplaceStandby could harm a third site, or nil. further has the names of those in the settings.
 // The replacement revokes the pinned keys, ends the fencing of the former primary and releases confirms. If any of those
 // concerned a third site that serves, there would be two primaries without a warning.
-func (s *Site) MayReplace(site string, listsFurther bool) error {
+func (s *Site) MayReplace(site string, further []string) error {
 	sites, own := s.Sites(), s.groups.Link(groups.System)
+	for _, name := range further {
+		if !slices.ContainsFunc(sites.Sites, func(x roster.Site) bool { return x.Name == name }) {
+			return fmt.Errorf("its list of sites lacks %s. Run understudy upgrade finish there, and let that site connect. "+
+				"If that site is permanently lost, remove it from the setting sites", name)
+		}
+	}
 	pairedFurther := func(x roster.Site) bool { return x.Paired && sites.IsFurther(x.Cluster, site) }
 	switch {
-	case len(sites.Sites) == 0 && (listsFurther || len(s.StandbyPositions()) > 1):
+	case len(sites.Sites) == 0 && len(s.StandbyPositions()) > 1:
 		return errors.New("it cannot tell its standbys apart before its upgrade is finalized. Run there: understudy upgrade finish")
 	case len(sites.Sites) > 0 && (sites.Primary != s.o.Node.ClusterID() || sites.Generation != own.Generation):
 		return errors.New("it has yet to update its list of sites")

@@ -102,7 +102,7 @@ func TestAFurtherSiteKeepsNoFormerPrimaryFromFencingItself(t *testing.T) {
 	})
 }
 
-func TestAnEmptySiteWaitsBesideAFurtherOneUntilTheUpgradeIsFinalized(t *testing.T) {
+func TestAnEmptySiteWaitsBesideAFurtherOneThatThePrimaryHasNotListed(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		d, primary, standby, far := startWithFurtherSite(w, "", 1)
 		far.Stop()
