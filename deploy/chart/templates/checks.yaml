@@ -33,7 +33,7 @@
 {{- $pod := printf "%s-%d" $set.name (add $set.first .) }}
 {{- range lookup "v1" "Pod" $.Release.Namespace $pod | dig "status" "conditions" list }}
 {{- if and (eq .type "Ready") (eq .status "True") }}
-{{- fail (printf "%s: the pod %s still serves; first run understudy nodes drain and nodes delete for its node" $countValue $pod) }}
+{{- fail (printf "%s: the pod %s still serves; first run understudy nodes drain and nodes delete for its node, and wait until the pod is no longer ready" $countValue $pod) }}
 {{- end }}
 {{- end }}
 {{- end }}
