@@ -160,14 +160,7 @@ func (s *Service) mayBlock(group uint64) bool {
 // removeFormer ends all waits for the other site's former cluster. Confirms, and the next promotion, would otherwise
 // depend on a standby that never returns.
 func (s *Service) removeFormer(ctx context.Context, site string) error {
-	automatic := s.o.Config.Failover == config.FailoverAutomatic
-	enabled := automatic && s.o.Site.Failover().Enabled() // otherwise a command has turned it off, and must still win
-	if enabled {                                          // first, because the removal may turn failover off
-		if err := record(ctx, s.o.Groups, failoverName, replacing); err != nil {
-			return err
-		}
-	}
-	reader, err := s.o.Site.ReplaceStandby(ctx, site, automatic)
+	reader, err := s.o.Site.ReplaceStandby(ctx, site, s.mayDisableFailover)
 	if err == nil && reader != "" {
 		err = s.o.Forget(ctx, reader)
 	}
@@ -175,4 +168,22 @@ func (s *Service) removeFormer(ctx context.Context, site string) error {
 		return nil
 	}
 	return err
+}
+
+// mayDisableFailover returns nil once the setting failover is certain to be applied again for the new standby.
+func (s *Service) mayDisableFailover(ctx context.Context) error {
+	switch {
+	case s.o.Config.Failover != config.FailoverAutomatic:
+		return errors.New("its confirms still wait for the former standby: run understudy standby unpair there")
+	case !s.o.Site.Failover().Enabled(): // a command has turned it off, and must still win
+		return nil
+	}
+	return record(ctx, s.o.Groups, failoverName, replacing)
+}
+
+// awaitsStandby reports whether the invitation of an empty site may still turn automatic failover off. A lost standby
+// counts as connected for some seconds, so only newly pinned keys show that a replacement has ended.
+func (s *Service) awaitsStandby() bool {
+	beingReplaced := s.o.Groups.Parameter(recordPrefix+failoverName) == replacing && !s.o.Pairing.HasOtherSite()
+	return beingReplaced || !s.o.Site.HasConnectedStandby()
 }

@@ -92,9 +92,9 @@ type setting struct {
 	holds   func() bool
 	apply   func(context.Context) error
 	command string // has the same effect
-	// provisional is set while the invitation of an empty site may still undo the setting. If it were recorded, that
-	// would pass for an operator's command, and the pair would stay unprotected.
-	provisional bool
+	// provisional, unless it is nil, reports whether the invitation of an empty site may still undo the setting. If the
+	// setting were recorded, that would pass for an operator's command, and the pair would stay unprotected.
+	provisional func() bool
 }
 
 func (x *setting) digest() string {
@@ -183,13 +183,14 @@ func (s *Service) reconcile(ctx context.Context, x *setting) (why, remedy string
 			return fmt.Sprintf("Node %d has another value.", node), "Give all nodes the same settings, and restart them one at a time."
 		}
 	}
+	provisional := x.provisional != nil && x.provisional() // first, because it may end between holds and the record
 	var err error
 	if wanted != "" && !x.holds() {
 		if err = x.apply(ctx); err == nil {
 			s.o.Logger.Info("applied a setting", "setting", x.name)
 		}
 	}
-	if err = cmp.Or(err, ctx.Err()); err == nil && !x.provisional {
+	if err = cmp.Or(err, ctx.Err()); err == nil && !provisional {
 		err = record(ctx, s.o.Groups, x.name, wanted)
 	}
 	if err != nil {

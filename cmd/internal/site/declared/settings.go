@@ -71,7 +71,7 @@ func (s *Service) failover() setting {
 	switch s.o.Config.Failover {
 	case config.FailoverAutomatic:
 		x.value = after
-		x.provisional = !s.o.Site.HasConnectedStandby()
+		x.provisional = s.awaitsStandby
 		x.command = fmt.Sprint("understudy failover enable --after ", after)
 		x.holds = func() bool {
 			stored := driver.State().Settings

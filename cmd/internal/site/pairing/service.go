@@ -86,6 +86,9 @@ func (s *Service) Keyring() *Keyring { return s.keys }
 // Pair returns the pinned keys, and reports whether the cluster has ever invited or been invited.
 func (s *Service) Pair() (api.Pair, bool) { return s.keys.Pair(), s.keys.hasKey() }
 
+// HasOtherSite reports whether the replicated state pins keys of another site. A keyring may be behind that state.
+func (s *Service) HasOtherSite() bool { return len(s.read().Pair.Other.Nodes) > 0 }
+
 // Guard wraps link, the link port's handler, so that it refuses callers that use pairing's TLS
 // without a pinned key. It is called once, before the Tasks start.
 func (s *Service) Guard(link http.Handler) http.Handler {

@@ -94,9 +94,9 @@ func (s *Site) MayReplace(site string, further []string) error {
 }
 
 // ReplaceStandby is RemoveStandby for another site whose nodes are all empty, and that is about to be invited again. It
-// leaves automatic failover on, unless confirms still wait under it and mayDisable is set. If a third site stays,
-// reader selects only the former primary, or is "".
-func (s *Site) ReplaceStandby(ctx context.Context, site string, mayDisable bool) (reader string, err error) {
+// leaves automatic failover on, unless confirms still wait under it and mayDisable returns nil. That is called after the
+// site's keys are revoked. If a third site stays, reader selects only the former primary, or is "".
+func (s *Site) ReplaceStandby(ctx context.Context, site string, mayDisable func(context.Context) error) (reader string, err error) {
 	sites, source := s.Sites(), s.groups.Link(groups.System).Source
 	err = s.groups.ReadOnly()
 	if err == nil && source != "" && !sites.IsFurther(source, site) { // a third site must still be fenced
@@ -111,8 +111,8 @@ func (s *Site) ReplaceStandby(ctx context.Context, site string, mayDisable bool)
 		return reader, err
 	}
 	if s.groups.Link(groups.System).Guard.Holds() {
-		if !mayDisable {
-			return "", errors.New("its confirms still wait for the former standby: run understudy standby unpair there")
+		if err := mayDisable(ctx); err != nil {
+			return "", err
 		}
 		if err := s.failover.Disable(ctx, false); err != nil {
 			return "", err

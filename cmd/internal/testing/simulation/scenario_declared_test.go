@@ -338,6 +338,20 @@ func TestApplyingTheSameDescriptionAgainIsAlwaysSafe(t *testing.T) {
 	})
 }
 
+// The primary still counts the lost standby as connected when the empty site asks for its invitation.
+func TestAStandbyThatIsReplacedAtOnceGetsAutomaticFailoverAgain(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		d := startDescribed(w, 3, true)
+		primary, standby := d.Sites[0], d.Sites[1]
+		makeLeader(primary.Nodes[0], 0)
+		d.wipe(standby.Nodes...)
+		standby.Start()
+		time.Sleep(3500 * time.Millisecond) // the empty site asks after 3 s, and the lost one counts as connected for 4 s
+		makeLeader(primary.Nodes[1], 0)     // a new leader checks the settings at once, and releases the confirms later
+		d.wantAll(d.awaitProtection())
+	})
+}
+
 // startDescribed starts a described deployment, and waits until its backup has some confirmed messages.
 func startDescribed(w *World, nodes int, automatic bool) *description {
 	d := describe(w, nodes, automatic)
