@@ -20,7 +20,12 @@ func TestHealthyNodesServeBesideOneThatGetsOnlySmallPackets(t *testing.T) {
 		"follower": {false, true, true},
 	}
 	runCases(t, faults, func(w *World, f fault) {
-		s := startSiteOfGroups(w, 3, 1)
+		s, pauses := w.addSiteOfGroups("a", 3, 1), w.Random("starts")
+		for _, n := range s.Nodes { // nodes that tick at the same instant split the vote in one run of eight, which closes the clients
+			n.Start()
+			time.Sleep(Between(pauses, 5*time.Millisecond, 45*time.Millisecond))
+		}
+		w.AwaitReady()
 		time.Sleep(5 * time.Second)
 		struck := s.awaitLeaderOf(1)
 		if !f.atLeader {
