@@ -145,7 +145,8 @@ func (m *Machine) suspend(c *consumer, tag uint64, limit int64) {
 	h, q := c.channel, c.queue
 	c.OldestTag = tag
 	c.NewestTag = tag
-	h.Rescan = h.Resumed // otherwise the consumer's first delivery is also its oldest
+	// A resume or a hindrance lets a newer delivery time out first. The older ones would stay with a cancelled consumer.
+	h.Rescan = h.Resumed || h.timeoutEnding(h.flight.Next(1)) == hindered
 	q.leave(c)
 	m.steps += stepsObject
 	m.touch(c)

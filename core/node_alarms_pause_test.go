@@ -146,3 +146,20 @@ func TestOnlyADiskAlarmPausesDeadLettersToAStream(t *testing.T) {
 		}
 	}
 }
+
+func TestATimeoutReleasesAlsoTheOlderDeliveriesThatAnAlarmHasGivenMoreTime(t *testing.T) {
+	x := newTenantOf(t, core.NewPausing(1), entry.Level)
+	x.fillQueue("work", 1, table("x-consumer-timeout", int32(5000), "x-consumer-timeout-action", "release"))
+	x.setAlarms(1)
+	x.do(&entry.Consume{Ref: ref, Queue: "work", Tag: "stuck"})
+	x.wait(2000)
+	x.setAlarms(0)
+	x.wait(1000)
+	x.do(publishTo("", "work", nil))
+	for range 8 {
+		x.wait(1000)
+	}
+	if q, _ := x.m.Queue("/", "work"); q.Ready != 2 || q.Unacknowledged != 0 {
+		t.Errorf("%d messages are ready and %d unacknowledged, want both released", q.Ready, q.Unacknowledged)
+	}
+}
