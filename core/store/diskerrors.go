@@ -32,9 +32,12 @@ func (d *DB) damageFound(at pebble.DataCorruptionInfo) {
 	}
 	if d.readers.Load() > 0 { // probably not a compaction
 		d.pause(time.Millisecond)
-		return
+	} else {
+		d.pause(damagePause)
 	}
-	d.pause(damagePause)
+	if d.closingNow() { // the pause then ends at once, and Pebble would spin on the table's statistics
+		time.Sleep(closingPause)
+	}
 }
 
 // noteFailure reports a file that could not be read, and lists it for repair if it is damaged.
