@@ -202,7 +202,7 @@ func (l *onceLedger) problemWith(r *onceReceiver, a numberedArrival, repeated bo
 		return "although it was " + string(outcome)
 	case repeated && !closed(r.name) && !closed(l.receivers[0].name) && !l.wasResent(a):
 		return "again"
-	case a.redelivered && !closed(r.name) && !l.mayHaveLostDeliveries(a.at):
+	case a.redelivered && !repeated && !closed(r.name) && !l.mayHaveLostDeliveries(a.at):
 		return "as redelivered"
 	case !repeated && a.number < newest && !closed(l.publisher.name) && !(promoted && l.publisher.connectsOften):
 		return fmt.Sprint("after message ", newest)
