@@ -71,7 +71,12 @@ func TestASidecarReachesAFrozenPrimaryThatHasBecomeTheStandby(t *testing.T) {
 		w.EnableFailover(sites[0])
 		app := startBehindSidecar("app", w.Nodes(), false, false)
 		w.allAnswer(`"protected":true`)
-		thaw := sites[0].Nodes[0].freeze()
+		var thaw func()
+		if primary := sites[0].Nodes[0]; exactReplay(w) {
+			thaw = primary.freeze()
+		} else { // Go's ordinary runtime cannot pause a node, and the others see the same silence in a partition
+			thaw = partition(w, []string{primary.Name}, []string{"app", WitnessName, sites[1].Nodes[0].Name})
+		}
 		w.Must("send a request that stalls", app.request())
 		thaw()
 		w.AwaitProtected(sites[1])
