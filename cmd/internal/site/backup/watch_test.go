@@ -4,14 +4,14 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
 func TestABackupWaitsForANodeThatHasAnsweredLate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		w := newWatch(nil, []string{"node"})
 		began := time.Now()
 		w.nodes[0] = nodeStatus{BeatAnswer: wire.BeatAnswer{Backups: true, Cluster: "c"}, asked: began.Add(-2 * fresh)}

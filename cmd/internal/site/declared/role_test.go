@@ -148,20 +148,20 @@ func TestNoAdviceEmptiesTheOnlyCopy(t *testing.T) {
 }
 
 func TestNoNewPrimaryIsMadeBesideAFurtherSite(t *testing.T) {
-	beside := func(east, west string) *Survey {
+	withNorth := func(east, west string) *Survey {
 		s := surveyBy("east1", east, west)
 		s.Further = []string{"north"}
 		return s
 	}
 	for name, role := range map[string]Role{
-		"founding": beside("empty", "empty").RoleOfEmpty(),
-		"recovery": beside("leaderless empty empty", "empty").RoleInRecovery(1),
+		"founding": withNorth("empty", "empty").RoleOfEmpty(),
+		"recovery": withNorth("leaderless empty empty", "empty").RoleInRecovery(1),
 	} {
 		if role.Action != Wait || !strings.Contains(role.Reason, "site north may have the data") {
 			t.Errorf("%s: the role is %+v", name, role)
 		}
 	}
-	if role := beside("empty", "primary").RoleOfEmpty(); role.Action != Follow {
+	if role := withNorth("empty", "primary").RoleOfEmpty(); role.Action != Follow {
 		t.Errorf("beside a primary, the role is %+v", role)
 	}
 }

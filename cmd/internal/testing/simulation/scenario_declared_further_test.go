@@ -64,7 +64,8 @@ func TestEmptiedSitesFoundNoPrimaryBesideAFurtherSite(t *testing.T) {
 func TestAnEmptySiteReleasesNoConfirmsThatWaitForAFurtherSite(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		d, primary, standby, far := startWithFurtherSite(w, "sync", 0)
-		primary.mustSubmit(http.MethodPut, "/api/global-parameters/"+api.ModeParameter, `{"value":{"link-confirm":"sync","sites":["a","c"]}}`)
+		primary.mustSubmit(http.MethodPut, "/api/global-parameters/"+api.ModeParameter,
+			`{"value":{"link-confirm":"sync","sites":["a","c"]}}`)
 		primary.Site.awaitSynchronous(far.Site)
 		partition(w, []string{far.Name}, []string{primary.Name, standby.Name})
 		d.wipe(standby)
