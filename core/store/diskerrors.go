@@ -32,12 +32,9 @@ func (d *DB) damageFound(at pebble.DataCorruptionInfo) {
 	}
 	if d.readers.Load() > 0 { // probably not a compaction
 		d.pause(time.Millisecond)
-	} else {
-		d.pause(damagePause)
+		return
 	}
-	if d.closingNow() { // the pause then ends at once, and Pebble would spin on the table's statistics
-		time.Sleep(closingPause)
-	}
+	d.pause(damagePause)
 }
 
 // noteFailure reports a file that could not be read, and lists it for repair if it is damaged.
@@ -86,7 +83,6 @@ func (d *DB) backgroundError(err error) {
 	case pebble.IsCorruptionError(err):
 	case short == nil && errors.As(err, new(failedRead)):
 		d.pause(damagePause)
-		time.Sleep(closingPause)
 	case short == nil:
 		d.fail(err)
 	case d.closingNow():
@@ -99,10 +95,12 @@ func (d *DB) backgroundError(err error) {
 	}
 }
 
+// pause delays work that Pebble repeats after a failure. Closing only shortens the delay, because Pebble would otherwise spin.
 func (d *DB) pause(lasting time.Duration) {
 	select {
 	case <-time.After(lasting):
 	case <-d.closing:
+		time.Sleep(closingPause)
 	}
 }
 
