@@ -2,6 +2,7 @@ package core_test
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"testing"
 
 	"github.com/understudy-mq/understudy/core"
@@ -161,5 +162,30 @@ func TestATimeoutReleasesAlsoTheOlderDeliveriesThatAnAlarmHasGivenMoreTime(t *te
 	}
 	if q, _ := x.m.Queue("/", "work"); q.Ready != 2 || q.Unacknowledged != 0 {
 		t.Errorf("%d messages are ready and %d unacknowledged, want both released", q.Ready, q.Unacknowledged)
+	}
+}
+
+// Alarms give a consumer's deliveries different deadlines. Releasing only some would reorder the queue.
+func TestATimeoutReleasesAllDeliveriesOfAConsumerUnderAnyScheduleOfAlarms(t *testing.T) {
+	for seed := range uint64(200) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		x := newTenantOf(t, core.NewPausing(1), entry.Level)
+		x.fillQueue("work", 1, table("x-consumer-timeout", int32(5000), "x-consumer-timeout-action", "release"))
+		x.do(&entry.Consume{Ref: ref, Queue: "work", Tag: "stuck"})
+		for step := range 20 {
+			x.setAlarms(uint8(random.IntN(3)))
+			x.wait(random.Int64N(2000))
+			x.setAlarms(0)
+			x.wait(random.Int64N(2000))
+			x.do(publishTo("", "work", nil))
+			x.wait(random.Int64N(7000))
+			if q, _ := x.m.Queue("/", "work"); q.Ready != 0 && q.Unacknowledged != 0 {
+				t.Fatalf("seed %d, step %d: the consumer keeps %d messages and has lost %d", seed, step, q.Unacknowledged, q.Ready)
+			}
+		}
+		x.wait(120_000)
+		if q, _ := x.m.Queue("/", "work"); q.Ready != 21 {
+			t.Fatalf("seed %d: %d of 21 messages are ready in the end", seed, q.Ready)
+		}
 	}
 }
