@@ -144,7 +144,7 @@ func (g *Group) registration(index, term uint64, me registered) {
 		}
 	case g.me.incarnation == 0:
 	case me.nonce == 0:
-		g.unregister("this node was unreachable for too long and was declared down", ErrUnregistered)
+		g.unregister("this node was declared down by the leader, whose log has the reason", ErrUnregistered)
 		g.askRegistration()
 	case me.nonce != g.me.nonce:
 		g.unregister("another process has registered under this node's id", ErrUnregistered)
