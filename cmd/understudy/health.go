@@ -2,10 +2,12 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
 )
 
@@ -17,12 +19,16 @@ func healthCommand() *cobra.Command {
 		return verb(what, short, cobra.NoArgs, func(c *client, _ []string) error {
 			c.Timeout = healthTimeout
 			answer, err := c.Get(adminclient.HealthPath(what))
-			if err == nil && !c.json {
+			if err != nil {
+				return err
+			}
+			if !c.json {
+				var health api.Health
+				_ = json.Unmarshal(answer, &health) // the status code has decided
+				warn(c.Progress, health.Warnings)
 				answer = []byte("ok\n")
 			}
-			if err == nil {
-				_, err = c.out.Write(answer)
-			}
+			_, err = c.out.Write(answer)
 			return err
 		})
 	}

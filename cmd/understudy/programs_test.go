@@ -96,6 +96,17 @@ func TestAwaitOnlineQuorumPlusOneWaitsUntilTheNodeMayStop(t *testing.T) {
 	}
 }
 
+func TestAPassedHealthCheckPrintsItsWarnings(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"status":"ok","warnings":["a group stops"]}`)
+	}))
+	defer node.Close()
+	out, warnings, code := run(t, "health", "may-stop", "--admin-url", node.URL)
+	if code != 0 || out != "ok\n" || warnings != "understudy: warning: a group stops\n" {
+		t.Errorf("exit %d, output %q, standard error %q", code, out, warnings)
+	}
+}
+
 func TestPingFailsOnlyWhileANewNodeCopiesItsClustersData(t *testing.T) {
 	filling := `"` + api.ErrFilling.Error() + `"`
 	for _, c := range []struct {

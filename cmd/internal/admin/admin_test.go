@@ -623,6 +623,17 @@ func TestOnlyGroupsWithAVoteOnTheNodeKeepItFromStopping(t *testing.T) {
 	}
 }
 
+func TestMayStopWarnsOfTheGroupsThatStopWithTheNode(t *testing.T) {
+	f := voters(true, true, true)
+	f.groups = append(f.groups,
+		api.Group{Group: 7, Voters: []uint64{1}, Class: "single"}, api.Group{Group: 8, Voters: []uint64{2}, Class: "single"})
+	w := f.call("GET", "/health/may-stop", "")
+	body := w.Body.String()
+	if w.Code != 200 || !strings.Contains(body, "only replica of Raft group 7") || strings.Contains(body, "group 8") {
+		t.Errorf("%d %s", w.Code, body)
+	}
+}
+
 func TestANodeThatAloneHoldsAGroupOfAClusterMayNotStop(t *testing.T) {
 	f := voters(true, true, true)
 	f.groups = append([]api.Group{{Group: 0, Leader: 1, Voters: []uint64{1}}}, f.groups...) // a promotion that was interrupted

@@ -115,9 +115,10 @@ func (h *Handler) mayStop(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	self := func(id uint64) bool { return api.NodeName(id) == h.o.Cluster.Name() }
+	warnings := outageWarnings(groups, self)
 	groups = slices.DeleteFunc(groups, func(g api.Group) bool {
 		hasReplica := slices.ContainsFunc(slices.Concat(g.Voters, g.Learners), self)
-		return !hasReplica || (len(g.Voters) == 1 && g.Class == string(placement.Single))
+		return !hasReplica || isUnreplicated(g)
 	})
 	select {
 	case h.asks <- struct{}{}:
@@ -163,7 +164,24 @@ func (h *Handler) mayStop(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	healthy(w)
+	passed(w, api.Health{Warnings: warnings})
+}
+
+func isUnreplicated(g api.Group) bool {
+	return len(g.Voters) == 1 && g.Class == string(placement.Single)
+}
+
+// outageWarnings returns a warning for each group of the class single whose voter is this node. Failing
+// the check instead would block every restart of the node.
+func outageWarnings(groups []api.Group, self func(id uint64) bool) (warnings []string) {
+	const text = "this node has the only replica of Raft group %d: a stop makes the group's vhosts unavailable, " +
+		"and their publishers at other nodes need confirms to lose nothing"
+	for _, g := range groups {
+		if isUnreplicated(g) && self(g.Voters[0]) {
+			warnings = append(warnings, fmt.Sprintf(text, g.Group))
+		}
+	}
+	return warnings
 }
 
 // checkPort passes if this node listens on the port in the path.

@@ -37,6 +37,7 @@ type Health struct {
 	Ports     []int      `json:"ports,omitempty"`
 	Protocols []string   `json:"protocols,omitempty"`
 	Expired   []Expiring `json:"expired,omitempty"`
+	Warnings  []string   `json:"warnings,omitempty"` // limits of a check that has passed
 }
 
 // Overview is /api/overview.
