@@ -147,8 +147,7 @@ func (d *damagedStart) poll(ctx context.Context, dir *datadir.Dir, others *scrub
 			d.gaveUp = true
 			return scrub.GiveUp(dir, d.o.evidence, d.o.Logger, cause)
 		}
-		reason := fmt.Sprintf("the node cannot start: %v. It keeps its data until the other nodes have a complete copy, but %v. "+
-			"Start all other nodes, or else stop this one. %s", cause, obstacle, d.remedies())
+		reason := d.reasonToWait(cause, obstacle)
 		admin.explain(reason)
 		if time.Since(began) >= quietWait && reason != logged {
 			logged = reason
@@ -163,6 +162,16 @@ func (d *damagedStart) poll(ctx context.Context, dir *datadir.Dir, others *scrub
 		d.giveUpGroups(ctx, dir, others)
 	}
 	return nil
+}
+
+func (d *damagedStart) reasonToWait(cause, obstacle error) string {
+	if d.o.evidence.OnlyAnotherClusterCalls() {
+		return fmt.Sprintf("the node cannot start: %v. The other nodes now belong to another cluster, as after this site's rejoin. "+
+			"Stop this node. Put back any missing files, or else start it with an empty data directory. "+
+			"Keep the old directory, which may have unreplicated messages", cause)
+	}
+	return fmt.Sprintf("the node cannot start: %v. It keeps its data until the other nodes have a complete copy, but %v. "+
+		"Start all other nodes, or else stop this one. %s", cause, obstacle, d.remedies())
 }
 
 // giveUpGroups empties only the replicas whose state is unreadable, if the other nodes have those. The node's

@@ -72,7 +72,12 @@ type Evidence struct {
 	self    uint64
 	asked   time.Time
 	answers map[uint64]condition // by node; a running node includes its own
+	foreign bool                 // a node of another cluster has called this one
 }
+
+// OnlyAnotherClusterCalls reports whether no member has answered, and another cluster counts this node as its
+// member. That happens if the site has rejoined without this node.
+func (e Evidence) OnlyAnotherClusterCalls() bool { return e.foreign && len(e.answers) == 0 }
 
 // Allows is the guard before a node gives up any of its data. It returns nil if the other nodes have that data of
 // each group, and otherwise the reason to wait.

@@ -43,19 +43,24 @@ type Inquirer struct {
 
 	mu      sync.Mutex
 	callers map[uint64]transport.Hello
+	foreign bool // see Evidence
 }
 
 // Inquire opens the peer port of a stopped node. The caller must close the result.
 func Inquire(self datadir.Identity, o transport.Options) (q *Inquirer, err error) {
 	q = &Inquirer{self: self.NodeID, log: o.Logger, callers: map[uint64]transport.Hello{}}
 	o.Called = func(h transport.Hello) {
-		// The nodes of another cluster have none of this node's data.
-		if h.To != self.NodeID || h.From == self.NodeID || (h.Cluster != self.ClusterID && self.ClusterID != "") {
+		if h.To != self.NodeID || h.From == self.NodeID {
 			return
 		}
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		q.callers[h.From] = h
+		switch {
+		case h.Cluster == self.ClusterID || self.ClusterID == "":
+			q.callers[h.From] = h
+		case h.Cluster != "": // the nodes of another cluster may have none of this node's data, so they are not asked
+			q.foreign = true
+		}
 	}
 	q.port, err = transport.Start(o)
 	return q, err
@@ -71,6 +76,7 @@ func (q *Inquirer) Ask(ctx context.Context) Evidence {
 	e := Evidence{self: q.self, asked: time.Now(), answers: map[uint64]condition{}}
 	var asking sync.WaitGroup
 	q.mu.Lock()
+	e.foreign = q.foreign
 	for id, h := range q.callers {
 		asking.Go(func() {
 			defer panics.Recover(q.log, panics.Peer, nil)

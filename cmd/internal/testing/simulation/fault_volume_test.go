@@ -82,6 +82,17 @@ func HarmVolume(w *World, random *rand.Rand) (end func()) {
 	})
 }
 
+// replaceStrandedVolumes follows the advice of each damaged node whose site has rejoined without it.
+func (w *World) replaceStrandedVolumes() {
+	for _, n := range w.Nodes() {
+		if n.lostState && n.sound() && n.shows("/health/ready", false, "now belong to another cluster", "empty data directory") == nil {
+			n.Stop()
+			emptiedVolume(n, nil)()
+			n.Start()
+		}
+	}
+}
+
 // isRedundant reports whether the cluster says that it can do without the node. The check may-stop also
 // passes for the only replica, in a cluster of one node or in the class "single".
 func (n *Node) isRedundant() bool {

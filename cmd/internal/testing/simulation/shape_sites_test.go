@@ -97,6 +97,7 @@ func (w *World) AwaitPair() {
 		if err != nil {
 			return err
 		}
+		w.replaceStrandedVolumes()
 		if err := w.rejoined(primary, l); err != nil {
 			return err
 		}
