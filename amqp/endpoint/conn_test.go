@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -26,7 +27,7 @@ type toyReceiver struct {
 	c       *Conn
 	flows   int
 	full    bool
-	left    bool
+	left    atomic.Bool
 	ended   bool
 	silence time.Duration
 	beat    time.Duration
@@ -38,7 +39,7 @@ func (r *toyReceiver) Flush() error                         { return nil }
 func (r *toyReceiver) FlowChanged()                         { r.flows++ }
 func (r *toyReceiver) Full() bool                           { return r.full }
 func (r *toyReceiver) Finished() bool                       { return r.ended }
-func (r *toyReceiver) Leave()                               { r.left = true }
+func (r *toyReceiver) Leave()                               { r.left.Store(true) }
 
 func (r *toyReceiver) Input(b []byte) int {
 	for _, octet := range b {
@@ -228,8 +229,8 @@ func TestAClientThatDoesNotAttachInTimeIsDisconnected(t *testing.T) {
 			x.send(".")
 		}
 		<-x.served
-		if d := time.Since(began); d != x.opts.HandshakeTimeout || !x.recv.left {
-			t.Errorf("after %v; left: %v", d, x.recv.left)
+		if d := time.Since(began); d != x.opts.HandshakeTimeout || !x.recv.left.Load() {
+			t.Errorf("after %v; left: %v", d, x.recv.left.Load())
 		}
 	})
 }
@@ -377,7 +378,7 @@ func TestTheCallbackOfAwaitRunsEvenAfterTheClientIsGone(t *testing.T) {
 		x := connect(t, nil)
 		x.send("a")
 		called := false
-		x.conn.Await(5*time.Second, func(ctx context.Context) { <-ctx.Done() }, func() { called = x.recv.left })
+		x.conn.Await(5*time.Second, func(ctx context.Context) { <-ctx.Done() }, func() { called = x.recv.left.Load() })
 		x.finish()
 		if !called {
 			t.Error("it was not called, or before the client was given up")
@@ -549,7 +550,7 @@ func TestLostSubscribersLeaveInPortionsUnlessTheirClientsReturn(t *testing.T) {
 		left := func() (n int) {
 			synctest.Wait()
 			for _, x := range all {
-				if x.recv.left {
+				if x.recv.left.Load() {
 					n++
 				}
 			}
