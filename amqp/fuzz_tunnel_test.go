@@ -63,7 +63,9 @@ func throughTunnel(t *testing.T, input []byte) (output []byte) {
 		_ = client.Close()
 		output = <-read
 		time.Sleep(time.Minute)
-		attached := slices.ContainsFunc(m.machine.Sessions("/", &core.Place{}, 10), func(x core.SessionInfo) bool { return x.Node != 0 })
+		var sessions []core.SessionInfo
+		m.View(func(machine *core.Machine) { sessions = machine.Sessions("/", &core.Place{}, 10) })
+		attached := slices.ContainsFunc(sessions, func(x core.SessionInfo) bool { return x.Node != 0 })
 		if s.Sockets() > 0 || attached {
 			t.Errorf("%d sockets are left; a session is attached: %v", s.Sockets(), attached)
 		}
