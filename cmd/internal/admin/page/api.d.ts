@@ -25,6 +25,7 @@ declare namespace api {
     ports?: number[];
     protocols?: string[];
     expired?: Expiring[];
+    warnings?: string[];
   }
   interface Overview extends Traffic {
     management_version: string;
