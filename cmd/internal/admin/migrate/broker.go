@@ -67,7 +67,12 @@ func readBroker(get Get) (*broker, error) {
 	if b.file, err = definitions.Read("", definitions.Source{Text: text}); err != nil {
 		return nil, fmt.Errorf("its definitions cannot be read: %w", err)
 	}
-	b.queues = slices.DeleteFunc(b.queues, func(q queue) bool { return strings.HasPrefix(q.Name, migration.OwnPrefix) })
+	isOwn := func(q queue) bool { return strings.HasPrefix(q.Name, migration.OwnPrefix) }
+	migrating := map[string]bool{}
+	for _, q := range b.queues {
+		migrating[q.Vhost] = migrating[q.Vhost] || isOwn(q)
+	}
+	b.queues = slices.DeleteFunc(b.queues, isOwn)
 	b.unlisted = into(get, "/api/consumers", &b.consumers)
 	b.version = parseVersion(b.Version)
 	b.definitions = &b.file.Definitions
@@ -76,6 +81,7 @@ func readBroker(get Get) (*broker, error) {
 		b.plugins = append(b.plugins, n.Plugins...)
 	}
 	for i, q := range b.queues {
+		b.queues[i].migrating = migrating[q.Vhost]
 		if q.Policy == nil { // the queue has no statistics
 			b.queues[i].Policy = b.policies.keysFor(&q)
 		}

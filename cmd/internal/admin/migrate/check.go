@@ -146,6 +146,8 @@ type queue struct {
 	Bytes             uint64 `json:"message_bytes"`
 	Arguments         object
 	Policy            object `json:"effective_policy_definition"`
+
+	migrating bool // a migration runs in the queue's vhost
 }
 
 // object is a JSON object of RabbitMQ's API. Some versions write an empty one as a list.

@@ -73,3 +73,19 @@ func TestEachUsageIsNamedOnlyIfItIsInUse(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestTheMigrationsOwnPollingIsNoFinding(t *testing.T) {
+	r := check(t, with(answers{"/api/queues": `[{"name":"understudy.migration.lock","vhost":"running"},
+		{"name":"spared","vhost":"running","durable":true,"auto_delete":true,"message_stats":{"get":1}},
+		{"name":"lasting","vhost":"running","durable":true,"message_stats":{"get":1}},
+		{"name":"unmigrated","vhost":"other","durable":true,"auto_delete":true,"message_stats":{"get":1}}]`}))
+	var polled string
+	for _, finding := range r.NotCarried {
+		if strings.Contains(finding.What, "basic.get") {
+			polled = fmt.Sprint(finding.Objects)
+		}
+	}
+	if strings.Contains(polled, "spared") || !strings.Contains(polled, "lasting") || !strings.Contains(polled, "unmigrated") {
+		t.Errorf("the queues that are read with basic.get: %s", polled)
+	}
+}

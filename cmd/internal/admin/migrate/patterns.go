@@ -95,7 +95,8 @@ var notCarried = []split{
 	{
 		"queue that is read with basic.get",
 		queuesWith(func(q *queue) bool {
-			return slices.ContainsFunc([]string{"get", "get_no_ack", "get_empty"}, q.Counters.nonzero)
+			polledByMigration := q.migrating && q.Durable && q.AutoDelete // a consumer's end would delete the queue
+			return !polledByMigration && slices.ContainsFunc([]string{"get", "get_no_ack", "get_empty"}, q.Counters.nonzero)
 		}),
 		"messages are forwarded only to consumers: move clients that poll, such as Symfony Messenger, together with their publishers",
 	},
