@@ -3,11 +3,15 @@
 package migration
 
 import (
+	"context"
+	"encoding/json"
 	"errors"
 	"strconv"
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/interop/harness"
 )
 
 // uncarried is an application with a pattern that a migration does not carry. Its exchange and its queue are called "jobs".
@@ -85,6 +89,24 @@ func (x uncarried) next(p *pair, ch *amqp.Channel, in <-chan amqp.Delivery) (d a
 	return d
 }
 
+// awaitNoConsumersThere waits until the migration has noticed that RabbitMQ's consumers have left.
+func (p *pair) awaitNoConsumersThere() {
+	harness.Eventually(p.t, func(context.Context) error {
+		var rows []struct {
+			Queues []struct {
+				Consumers int `json:"consumers_there"`
+			}
+		}
+		p.must(json.Unmarshal([]byte(p.migrate("status", "--json")), &rows))
+		for _, q := range rows[0].Queues {
+			if q.Consumers > 0 {
+				return errors.New("the status shows a consumer at RabbitMQ")
+			}
+		}
+		return nil
+	})
+}
+
 // The advice is to pause the publishers, to let the queue empty, and to move its clients together.
 func (b brokers) clientsMoveTogether(t *testing.T) {
 	for name, x := range uncarriedPatterns {
@@ -99,6 +121,7 @@ func (b brokers) clientsMoveTogether(t *testing.T) {
 					x.run(p, ch, ch, i*burst*bursts)
 					return nil
 				}))
+				p.awaitNoConsumersThere()
 			}
 			p.migrate("stop")
 		})
