@@ -207,9 +207,10 @@ func (s *Sidecar) noteGeneration(vhost string, g generation) {
 	if !known.sameVhost(g) || known.number == g.number {
 		return
 	}
-	g.number = max(g.number, known.number)
+	newest := g
+	newest.number = max(g.number, known.number)
 	for _, c := range s.connections() {
-		c.leaveOlder(g)
+		c.leaveOlder(newest)
 	}
 }
 
