@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
@@ -164,6 +165,7 @@ func newRig(t *testing.T, c *groupstest.Cluster, drivers []*Driver) *rig {
 	r := &rig{Driver: drivers[0], other: drivers[len(drivers)-1], t: t, ctx: t.Context(), cluster: c}
 	if len(drivers) > 1 {
 		groupstest.Settle() // a cancelled request of the last situation may still be on its way
+		synctest.Wait()     // orders its reads before the writes below
 	}
 	for _, d := range drivers {
 		o := Options{
