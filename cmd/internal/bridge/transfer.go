@@ -218,7 +218,16 @@ func (t *Transfer) addConsumer(ctx context.Context, window int) error {
 	t.consumers++
 	t.from.window = window
 	t.consuming = true
-	return t.from.consume(context.WithoutCancel(ctx), "migration-"+strconv.Itoa(t.consumers), nil, nil)
+	return t.from.consume(context.WithoutCancel(ctx), transferTagPrefix+strconv.Itoa(t.consumers), nil, nil)
+}
+
+const transferTagPrefix = "migration-"
+
+// IsTransferTag reports whether a consumer tag has the form that a Transfer uses.
+func IsTransferTag(tag string) bool {
+	number, found := strings.CutPrefix(tag, transferTagPrefix)
+	_, err := strconv.Atoi(number)
+	return found && err == nil
 }
 
 // Consuming reports whether the Transfer takes messages from the source.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge/migration"
 )
 
@@ -41,6 +42,7 @@ func (n named) String() string { return called(n.Name, n.Vhost) }
 
 type consumer struct {
 	Queue     named
+	Tag       string `json:"consumer_tag"`
 	Exclusive bool
 	Arguments object
 }
@@ -67,13 +69,8 @@ func readBroker(get Get) (*broker, error) {
 	if b.file, err = definitions.Read("", definitions.Source{Text: text}); err != nil {
 		return nil, fmt.Errorf("its definitions cannot be read: %w", err)
 	}
-	isOwn := func(q queue) bool { return strings.HasPrefix(q.Name, migration.OwnPrefix) }
-	migrating := map[string]bool{}
-	for _, q := range b.queues {
-		migrating[q.Vhost] = migrating[q.Vhost] || isOwn(q)
-	}
-	b.queues = slices.DeleteFunc(b.queues, isOwn)
 	b.unlisted = into(get, "/api/consumers", &b.consumers)
+	b.discountMigrations()
 	b.version = parseVersion(b.Version)
 	b.definitions = &b.file.Definitions
 	b.policies = indexPolicies(b.definitions)
@@ -81,12 +78,35 @@ func readBroker(get Get) (*broker, error) {
 		b.plugins = append(b.plugins, n.Plugins...)
 	}
 	for i, q := range b.queues {
-		b.queues[i].migrating = migrating[q.Vhost]
 		if q.Policy == nil { // the queue has no statistics
 			b.queues[i].Policy = b.policies.keysFor(&q)
 		}
 	}
 	return b, nil
+}
+
+// discountMigrations keeps the queues and consumers of a running migration from counting as an application's.
+func (b *broker) discountMigrations() {
+	isOwn := func(q queue) bool { return strings.HasPrefix(q.Name, migration.OwnPrefix) }
+	migrating := map[string]bool{}
+	for _, q := range b.queues {
+		migrating[q.Vhost] = migrating[q.Vhost] || isOwn(q)
+	}
+	b.queues = slices.DeleteFunc(b.queues, isOwn)
+	applications := map[named]int{}
+	for _, c := range b.consumers {
+		if !bridge.IsTransferTag(c.Tag) {
+			applications[c.Queue]++
+		}
+	}
+	for i := range b.queues {
+		q := &b.queues[i]
+		q.migrating = migrating[q.Vhost]
+		q.applications = q.Consumers
+		if q.migrating && b.unlisted == nil {
+			q.applications = applications[named{q.Vhost, q.Name}]
+		}
+	}
 }
 
 // hasPlugin reports whether a plugin is enabled, by itself or by one that needs it.

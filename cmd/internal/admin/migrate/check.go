@@ -147,7 +147,8 @@ type queue struct {
 	Arguments         object
 	Policy            object `json:"effective_policy_definition"`
 
-	migrating bool // a migration runs in the queue's vhost
+	migrating    bool // a migration runs in the queue's vhost
+	applications int  // the consumers without the migration's
 }
 
 // object is a JSON object of RabbitMQ's API. Some versions write an empty one as a list.

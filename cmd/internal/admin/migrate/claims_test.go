@@ -89,3 +89,15 @@ func TestTheMigrationsOwnPollingIsNoFinding(t *testing.T) {
 		t.Errorf("the queues that are read with basic.get: %s", polled)
 	}
 }
+
+func TestTheMigrationsOwnConsumersAreNoFinding(t *testing.T) {
+	r := check(t, with(answers{
+		"/api/queues": `[{"name":"understudy.migration.lock"},
+			{"name":"private","auto_delete":true,"consumers":2},{"name":"shared","auto_delete":true,"consumers":2}]`,
+		"/api/consumers": `[{"queue":{"name":"private"},"consumer_tag":"a"},{"queue":{"name":"private"},"consumer_tag":"migration-3"},
+			{"queue":{"name":"shared"},"consumer_tag":"a"},{"queue":{"name":"shared"},"consumer_tag":"migration-worker"}]`,
+	}))
+	if got := fmt.Sprint(r.NotCarried); strings.Contains(got, "'private'") || !strings.Contains(got, "'shared'") {
+		t.Error(got)
+	}
+}

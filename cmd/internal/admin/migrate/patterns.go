@@ -61,13 +61,13 @@ var notCarried = []split{
 	},
 	{
 		"queue that is auto-delete and has several consumers",
-		queuesWith(func(q *queue) bool { return q.AutoDelete && !q.Exclusive && !q.Durable && q.Consumers > 1 }),
+		queuesWith(func(q *queue) bool { return q.AutoDelete && !q.Exclusive && !q.Durable && q.applications > 1 }),
 		"a broker deletes its part, with the messages, when its last consumer leaves: move the consumers together",
 	},
 	{
 		"queue that is auto-delete and keeps durable messages",
 		queuesWith(func(q *queue) bool {
-			return q.AutoDelete && q.Durable && !q.Exclusive && (q.Consumers > 1 || !migration.IsGenerated(q.Name))
+			return q.AutoDelete && q.Durable && !q.Exclusive && (q.applications > 1 || !migration.IsGenerated(q.Name))
 		}),
 		"a broker deletes its part when its last consumer leaves, as with Dapr's deletedWhenUnused: " + migration.AutoDeleteAdvice,
 	},
