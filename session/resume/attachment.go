@@ -122,12 +122,11 @@ func (s *Session) dial(ctx context.Context, url string) (*attachment, error) {
 			return nil, err
 		}
 		_ = a.tap.Close()
-		switch why := a.reason(); {
-		case why == nil:
-			s.unanswered++
-		case errors.Is(why, ErrTakenOver): // amqp091-go reports every refusal as a vhost error
-			err = why
+		if why := a.reason(); errors.Is(why, ErrTakenOver) {
+			return nil, why // amqp091-go reports every refusal as a vhost error
 		}
+		// A refusal counts too: a node that has lost its quorum refuses an attach that may still be committed.
+		s.undecided++
 		return nil, err
 	}
 	a.conn.NotifyClose(a.closes)

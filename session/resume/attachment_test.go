@@ -58,3 +58,30 @@ func TestDoWorksAgainAfterItsChannelCouldNotBeReopened(t *testing.T) {
 		t.Errorf("with a free channel number: %v", err)
 	}
 }
+
+// A node that loses its quorum refuses an attempt whose entry may still be committed.
+func TestASessionOutlastsOneTakeoverForEachRefusedAttempt(t *testing.T) {
+	b := startBroker(t, nil)
+	b.refuseNext("CONNECTION_FORCED - no quorum")
+	attached := make(chan struct{}, 3)
+	s, err := Dial(t.Context(), Options{URLs: []string{"amqp://" + b.l.Addr().String()}, Events: func(e Event) {
+		if e.Kind == Attached || e.Kind == Resumed {
+			attached <- struct{}{}
+		}
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = s.Close(t.Context()) }()
+	<-attached
+	for takeover, outlasts := range []bool{true, false} {
+		b.closeAll("CONNECTION_FORCED - session taken over")
+		select {
+		case <-attached:
+		case <-s.over:
+		}
+		if err := s.Err(); errors.Is(err, ErrTakenOver) == outlasts {
+			t.Fatalf("after takeover %d, the session's error is %v", takeover+1, err)
+		}
+	}
+}

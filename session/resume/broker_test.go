@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"testing"
 )
@@ -18,6 +19,7 @@ type broker struct {
 	// consumers maps consumer tags to channel numbers.
 	consumers map[string]uint16
 	open      map[net.Conn]bool
+	refusals  []string // the reasons with which the next connections are refused
 	serving   sync.WaitGroup
 }
 
@@ -65,6 +67,37 @@ func (b *broker) abort() {
 	clear(b.consumers)
 }
 
+// forcedClose returns a connection.close with the code 320.
+func forcedClose(reason string) []byte {
+	return methodFrame(0, 10, 50, slices.Concat([]byte{320 >> 8, 320 & 0xff}, short(reason), []byte{0, 0, 0, 0})...)
+}
+
+// closeAll closes all connections with a reason.
+func (b *broker) closeAll(reason string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for c := range b.open {
+		_, _ = c.Write(forcedClose(reason)) // the client may have left
+	}
+}
+
+func (b *broker) refuseNext(reason string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.refusals = append(b.refusals, reason)
+}
+
+func (b *broker) answerOpen() []byte {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.refusals) == 0 {
+		return methodFrame(0, 10, 41, 0)
+	}
+	reason := b.refusals[0]
+	b.refusals = b.refusals[1:]
+	return forcedClose(reason)
+}
+
 // channelOf returns the number of the channel on which a consumer is, 0 for none.
 func (b *broker) channelOf(tag string) uint16 {
 	b.mu.Lock()
@@ -110,7 +143,7 @@ func (b *broker) answer(channel uint16, method uint32, args []byte) []byte {
 	case 10<<16 | 11: // start-ok
 		return methodFrame(0, 10, 30, 2047>>8, 2047&0xff, 0, 2, 0, 0, 0, 0)
 	case 10<<16 | 40:
-		return methodFrame(0, 10, 41, 0)
+		return b.answerOpen()
 	case 20<<16 | 10:
 		return methodFrame(channel, 20, 11, 0, 0, 0, 0)
 	case 60<<16 | 20: // basic.consume: two reserved octets, then queue and tag

@@ -19,7 +19,7 @@ type Session struct {
 	ctx         context.Context // done when the session is over
 	stop        context.CancelFunc
 	over        chan struct{} // closed when run has returned
-	unanswered  int           // attempts to attach that a node may still carry out; only Dial and run use it
+	undecided   int           // attempts to attach that a node may still carry out; only Dial and run use it
 
 	mu         longlock.Mutex
 	link       *attachment   // nil while detached
@@ -98,11 +98,11 @@ func (s *Session) run(a *attachment) {
 }
 
 // final returns an error if the session must stop reconnecting. It tolerates a takeover that one of
-// the session's own unanswered connection attempts may have caused. If it was another process after
+// the session's own failed connection attempts may have caused. If it was another process after
 // all, the broker refuses the next attempt.
 func (s *Session) final(err error) error {
-	if s.unanswered > 0 && errors.Is(err, ErrTakenOver) && !strings.Contains(err.Error(), "newer incarnation") {
-		s.unanswered--
+	if s.undecided > 0 && errors.Is(err, ErrTakenOver) && !strings.Contains(err.Error(), "newer incarnation") {
+		s.undecided--
 		return nil
 	}
 	return fatal(err)
