@@ -8,6 +8,7 @@ import (
 	"errors"
 	"strconv"
 	"testing"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -89,8 +90,11 @@ func (x uncarried) next(p *pair, ch *amqp.Channel, in <-chan amqp.Delivery) (d a
 	return d
 }
 
-// awaitNoConsumersThere waits until the migration has noticed that RabbitMQ's consumers have left.
+// awaitNoConsumersThere waits until the migration has noticed that RabbitMQ's consumers have left. One status is not
+// enough, because it can be older than a consumer that the migration has noticed since.
 func (p *pair) awaitNoConsumersThere() {
+	const advised = 5 * time.Second
+	shown := time.Now()
 	harness.Eventually(p.t, func(context.Context) error {
 		var rows []struct {
 			Queues []struct {
@@ -100,8 +104,11 @@ func (p *pair) awaitNoConsumersThere() {
 		p.must(json.Unmarshal([]byte(p.migrate("status", "--json")), &rows))
 		for _, q := range rows[0].Queues {
 			if q.Consumers > 0 {
-				return errors.New("the status shows a consumer at RabbitMQ")
+				shown = time.Now()
 			}
+		}
+		if time.Since(shown) < advised {
+			return errors.New("the status has recently shown a consumer at RabbitMQ")
 		}
 		return nil
 	})
@@ -121,7 +128,9 @@ func (b brokers) clientsMoveTogether(t *testing.T) {
 					x.run(p, ch, ch, i*burst*bursts)
 					return nil
 				}))
-				p.awaitNoConsumersThere()
+				if broker == p.there {
+					p.awaitNoConsumersThere()
+				}
 			}
 			p.migrate("stop")
 		})
