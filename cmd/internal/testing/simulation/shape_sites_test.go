@@ -168,12 +168,18 @@ func (w *World) pairMustServe() bool {
 	narrowToStandby := func(from *Node) bool {
 		return slices.ContainsFunc(standby.Nodes, func(to *Node) bool { return w.Network.Limited(from.Name, to.Name) })
 	}
+	narrowFromStandby := func(to *Node) bool {
+		return slices.ContainsFunc(standby.Nodes, func(from *Node) bool { return w.Network.Limited(from.Name, to.Name) })
+	}
 	switch {
 	case len(quorums) == 0:
 		w.Eventf("the primary has no connected quorum in some group")
 		return false
 	case slices.ContainsFunc(primary.Site.Nodes, narrowToStandby):
 		w.Eventf("confirms may wait for a standby that is only slow, behind a link that is narrower than the traffic")
+		return false
+	case slices.ContainsFunc(primary.Site.Nodes, narrowFromStandby) && !w.hasQuorum(nil, standby.views()):
+		w.Eventf("confirms may wait for a standby that stores only some groups, because a narrow link delays its acknowledgements")
 		return false
 	case w.Witness == nil, !slices.ContainsFunc(quorums, withoutWitness):
 		return true
