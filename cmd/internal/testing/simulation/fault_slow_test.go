@@ -46,8 +46,9 @@ func SlowDisk(w *World, random *rand.Rand) (end func()) {
 		w.Eventf("each sync of %s takes up to %v", n.Name, limit)
 		n.slowSyncs.Store(int64(limit))
 		return func() {
-			w.Eventf("the disk of %s is fast again", n.Name)
 			n.slowSyncs.Store(0)
+			time.Sleep(limit) // a sync that has begun stays slow, and can still take the node out of service
+			w.Eventf("the disk of %s is fast again", n.Name)
 		}
 	})
 }
