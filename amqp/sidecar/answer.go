@@ -14,11 +14,13 @@ import (
 
 // Libraries allow a handshake as little as three seconds, but wait much longer for other replies. Early in an outage,
 // the sidecar therefore answers the handshake of a known login itself. It reads no further frame until a node has
-// checked that login.
+// checked that login. php-amqplib allows a close the same three seconds, so the sidecar can answer that too.
 
 const (
 	// answerDelay is how long a handshake waits for a node first.
 	answerDelay = 750 * time.Millisecond
+	// closeAnswerDelay is how long a close waits for a node first. The next tick, within a second, answers it.
+	closeAnswerDelay = time.Second
 	// shortOutage is the time in which a failover normally ends. Afterwards, new connections are left to their
 	// libraries' timeouts, and publishers get connection.blocked.
 	shortOutage = 15 * time.Second
@@ -118,6 +120,18 @@ func (c *conn) answerHandshake() error {
 	}
 	c.answered = true
 	return c.app.put(wire.AppendMethod(nil, 0, &wire.ConnectionOpenOk{}))
+}
+
+// answerLateClose answers the application's connection.close if no node does so in time. The session still ends in order,
+// as after the application's exit. c.mu is held.
+func (c *conn) answerLateClose() {
+	// An application without confirms takes the answer as proof that its publishes are stored.
+	stored := c.isApplied(c.mark.Stored) && c.lost == nil
+	// The application's next connection would find its queue locked, its jobs taken, or an auto-delete queue about to end.
+	holdsNothing := !c.consumes && !c.gets && !c.locks && c.hello.Name == "" && c.front == nil
+	if c.wantsOk && stored && holdsNothing && overdue(c.inputEnded, closeAnswerDelay) {
+		c.dismiss(closeOk())
+	}
 }
 
 // refuseOpening tells an application why its connection does not open.

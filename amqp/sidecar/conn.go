@@ -65,6 +65,7 @@ type conn struct {
 	consumes   bool      // the application has started a consumer
 	autoAcks   bool      // one of them acknowledges automatically
 	gets       bool      // it has sent a basic.get
+	locks      bool      // it has declared an exclusive queue
 	over       bool
 	results    resultsView
 	channels   channels
@@ -204,6 +205,7 @@ func (c *conn) tick() {
 		c.yieldLargeInput()
 		c.reviewReservations()
 		c.blockPublisher()
+		c.answerLateClose()
 		c.limitClose()
 	}
 }

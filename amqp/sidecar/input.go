@@ -173,7 +173,13 @@ func (c *conn) noteInput(f *frame, offset uint64) {
 		c.noteConsumer(f)
 	case wire.IDQueueDeclare, wire.IDQueueBind, wire.IDExchangeDeclare, wire.IDExchangeBind:
 		c.in.declared = offset + uint64(len(f.raw))
+		c.locks = c.locks || declaresExclusive(f)
 	}
+}
+
+func declaresExclusive(f *frame) bool {
+	var m wire.QueueDeclare
+	return f.id() == wire.IDQueueDeclare && m.Decode(f.Payload[4:]) == nil && m.Exclusive
 }
 
 // incompleteMessage is a publish whose last frame the application has yet to send.

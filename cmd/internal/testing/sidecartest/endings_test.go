@@ -2,6 +2,7 @@ package sidecartest
 
 import (
 	"context"
+	"sync"
 	"testing"
 	"time"
 
@@ -50,6 +51,88 @@ func TestAnEndingConnectionDeliversItsInputAndEndsItsSessionAtOnce(t *testing.T)
 			})
 		})
 	}
+}
+
+// closesInTime closes the connection, and reports whether that has ended within the timeout of php-amqplib.
+func (a *application) closesInTime() bool {
+	closed := make(chan error, 1)
+	go func() { closed <- a.conn.Close() }()
+	select {
+	case err := <-closed:
+		a.s.must(err)
+		return true
+	case <-time.After(3 * time.Second):
+		return false
+	}
+}
+
+func TestOnlyACloseThatLosesAndFreesNothingIsAnsweredInAnOutage(t *testing.T) {
+	outages := map[string]func(*site, *hop) (end func()){
+		"silent":       func(_ *site, path *hop) func() { return path.begin(defect{holdsUp: true, holdsDown: true}) },
+		"lost replies": func(_ *site, path *hop) func() { return path.begin(defect{holdsDown: true}) },
+		"stopped": func(s *site, _ *hop) func() {
+			nodetest.Stop(s.T, s.n)
+			return func() { s.n = s.start(s.settings) }
+		},
+	}
+	for name, begin := range outages {
+		t.Run(name, func(t *testing.T) {
+			withSite(t, func(s *site) {
+				path := s.behindHop(sidecar.Options{})
+				publisher, unstored := s.application().declare("stored", "jobs"), s.application().declare("unstored")
+				publisher.publish("stored", 0, 5)
+				publisher.publish("jobs", 0, 1)
+				s.must(publisher.Close())
+				getter, consumer, owner := s.application(), s.application(), s.application()
+				named := s.applicationAt("guest:guest@"+s.address, amqp.Table{"x-session-id": "named"})
+				getter.take("jobs")
+				consumer.consume("jobs", false)
+				s.must(owner.lock("exclusive"))
+
+				end := begin(s, path)
+				unstored.publish("unstored", 0, 5)
+				if !publisher.closesInTime() {
+					s.Error("the close of a publisher has waited, although its publishes were stored")
+				}
+				waiting := map[string]*application{"unstored": unstored, "getter": getter, "consumer": consumer, "owner": owner, "named": named}
+				var closing sync.WaitGroup
+				for name, a := range waiting {
+					closing.Go(func() {
+						if a.closesInTime() {
+							s.Errorf("the close of the connection %q was answered without a node", name)
+						}
+					})
+				}
+				closing.Wait()
+				end()
+
+				time.Sleep(30 * time.Second)
+				if stats := s.sidecar.Stats(); stats.Protected != 0 || stats.Lost != 0 || stats.Discarded != 0 {
+					s.Errorf("after the outage: %+v", stats)
+				}
+				if n := s.sessions(); n != 0 {
+					s.Errorf("%d sessions remain", n)
+				}
+				s.wantNumbers("stored", 0, 5)
+				s.wantNumbers("unstored", 0, 5)
+			})
+		})
+	}
+}
+
+func TestACloseWaitsUntilASynchronousStandbyHasItsPublishes(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.addStandby(true)
+		a := s.application().declare("q")
+		nodetest.Stop(s.T, s.standby)
+		a.publish("q", 0, 5)
+		if a.closesInTime() {
+			s.Error("the close was answered without the standby")
+		}
+		s.standby = s.start(s.otherSettings)
+		time.Sleep(10 * time.Second)
+		s.wantNumbers("q", 0, 5)
+	})
 }
 
 func TestAStopDuringAnOutageEndsInTimeAndSaysWhatIsLost(t *testing.T) {
