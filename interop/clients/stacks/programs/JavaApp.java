@@ -1,8 +1,11 @@
 import com.rabbitmq.client.AMQP;
 import com.rabbitmq.client.Channel;
+import com.rabbitmq.client.Connection;
 import com.rabbitmq.client.ConnectionFactory;
 import com.rabbitmq.client.Delivery;
 import com.rabbitmq.client.MessageProperties;
+import com.rabbitmq.client.Recoverable;
+import com.rabbitmq.client.RecoveryListener;
 import java.io.IOException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
@@ -10,11 +13,26 @@ import java.util.concurrent.TimeUnit;
 /** RabbitMQ's Java client, which recovers its connection after five seconds. */
 public class JavaApp {
     static Channel channel;
+    static volatile boolean recovering;
+
+    static class RecoveryWatcher implements RecoveryListener {
+        @Override
+        public void handleRecoveryStarted(Recoverable connection) {
+            recovering = true;
+        }
+
+        @Override
+        public void handleRecovery(Recoverable connection) {
+            recovering = false;
+        }
+    }
 
     public static void main(String[] args) throws Exception {
         ConnectionFactory factory = new ConnectionFactory();
         factory.setUri(App.URL);
-        channel = factory.newConnection().createChannel();
+        Connection connection = factory.newConnection();
+        ((Recoverable) connection).addRecoveryListener(new RecoveryWatcher());
+        channel = connection.createChannel();
         channel.queueDeclare("jobs", true, false, false, null);
         channel.queueDeclare("calls", true, false, false, null);
         channel.basicQos(10);
@@ -44,6 +62,10 @@ public class JavaApp {
 
     /** Each call has a reply queue of its own. */
     static String call(String number) throws Exception {
+        // The library would recover this call's consumer after its queue has ended, and the error would close the channel.
+        if (recovering) {
+            throw new IOException("the connection is being recovered");
+        }
         String queue = channel.queueDeclare().getQueue();
         var properties = new AMQP.BasicProperties.Builder().correlationId(number).replyTo(queue).build();
         channel.basicPublish("", "calls", properties, number.getBytes());

@@ -48,6 +48,7 @@ def run_caller() -> None:
         try:
             return str(calls.call(Message(number)).body)
         except Timeout as error:
+            calls.receiver.flow(1)  # the late reply would use the only credit, which Proton renews only after a success
             raise TimeoutError from error
 
     app.each_request(call)
