@@ -41,8 +41,10 @@ const roles = {
     await once(replies, "receiver_open");
     const calls = connection.open_sender("calls");
     await app.eachRequest(async (number) => {
+      // This fails during a reconnect. It comes first, because an abandoned promise would end the process.
+      const replyTo = replies.source.address;
       const replied = once(events, `reply ${number}`, { signal: AbortSignal.timeout(app.callMillis) });
-      const sent = send(calls, { reply_to: replies.source.address, correlation_id: number, body: number });
+      const sent = send(calls, { reply_to: replyTo, correlation_id: number, body: number });
       const [[reply]] = await Promise.all([replied, sent]);
       return reply;
     });
