@@ -12,7 +12,13 @@ from proton.utils import BlockingConnection, SyncRequestResponse
 VHOST = "vhost:" + urlsplit(app.URL).path[1:]
 
 
-class Worker(MessagingHandler):
+class Reconnecting(MessagingHandler):
+    def on_connection_remote_close(self, event: Any) -> None:
+        """Ends the transport. Proton would otherwise reconnect only after two of its heartbeats, which take a minute."""
+        event.transport.close_head()
+
+
+class Worker(Reconnecting):
     def on_start(self, event: Any) -> None:
         event.container.create_receiver(event.container.connect(app.URL, virtual_host=VHOST), "jobs")
 
@@ -20,7 +26,7 @@ class Worker(MessagingHandler):
         app.work(event.message.body)
 
 
-class Server(MessagingHandler):
+class Server(Reconnecting):
     def on_start(self, event: Any) -> None:
         connection = event.container.connect(app.URL, virtual_host=VHOST)
         event.container.create_receiver(connection, "calls")
