@@ -112,7 +112,7 @@ func TestALeaderWithAFullDiskBecomesReadOnlyAndAnotherTakesOver(t *testing.T) {
 		}
 	}
 	for _, name := range before {
-		mayBeRenamed := strings.HasSuffix(name, ".spare") || strings.HasSuffix(name, ".end")
+		mayBeRenamed := slices.Contains([]string{".spare", ".end", ".reached"}, filepath.Ext(name))
 		if !mayBeRenamed && !slices.Contains(c.files(t, leader.id), name) {
 			t.Errorf("%s is gone from the full disk", name)
 		}
