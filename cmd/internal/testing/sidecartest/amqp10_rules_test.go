@@ -410,13 +410,19 @@ func TestDamagedFramesOfATunnelHarmNoOtherConnection(t *testing.T) {
 			}
 			return pass
 		})
+		direct := s.bystander()
 		for range 20 * *programs {
 			a := s.application10On(s.connect(s.address), loginOf("ann", "secret"))
 			timer := time.AfterFunc(time.Second, func() { _ = a.socket.Close() })
-			if sender, err := a.NewSender(s.soon(), "own", nil); err == nil {
+			// The queue is empty at the attach. A damaged credit would otherwise cause a delivery that races with it in go-amqp.
+			_, err := direct.QueueDelete("own", false, false, false)
+			s.must(err)
+			sender, senderErr := a.NewSender(s.soon(), "own", nil)
+			receiver, receiverErr := a.NewReceiver(s.soon(), "/queues/own", nil)
+			if senderErr == nil {
 				_ = sender.Send(s.soon(), &amqp10.Message{Properties: &amqp10.MessageProperties{UserID: []byte("ann")}, Value: "x"}, nil)
 			}
-			if receiver, err := a.NewReceiver(s.soon(), "/queues/own", nil); err == nil {
+			if receiverErr == nil {
 				if m, err := receiver.Receive(s.soon(), nil); err == nil {
 					_ = receiver.ModifyMessage(s.soon(), m, &amqp10.ModifyMessageOptions{Annotations: amqp10.Annotations{"x-a": 1}})
 				}
@@ -425,6 +431,7 @@ func TestDamagedFramesOfATunnelHarmNoOtherConnection(t *testing.T) {
 			timer.Reset(0)
 		}
 		s.relay.set(nil)
+		s.must(direct.conn.Close())
 		time.Sleep(time.Minute)
 		other.declare("owl")
 		if stats := s.sidecar.Stats(); stats.Protected != 1 || s.sessions() != 1 {
