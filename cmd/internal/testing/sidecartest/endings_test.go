@@ -94,7 +94,9 @@ func TestOnlyACloseThatLosesAndFreesNothingIsAnsweredInAnOutage(t *testing.T) {
 				if !publisher.closesInTime() {
 					s.Error("the close of a publisher has waited, although its publishes were stored")
 				}
-				waiting := map[string]*application{"unstored": unstored, "getter": getter, "consumer": consumer, "owner": owner, "named": named}
+				waiting := map[string]*application{
+					"unstored": unstored, "getter": getter, "consumer": consumer, "owner": owner, "named": named,
+				}
 				var closing sync.WaitGroup
 				for name, a := range waiting {
 					closing.Go(func() {
