@@ -120,13 +120,19 @@ func (r *replica) settle() {
 func (r *replica) playGroups() (busy bool) {
 	for _, g := range r.n.all()[:2] { // a group that is added later has goroutines
 		synctest.Wait()
-		busy = busy || len(g.in.events) > 0
+		busy = busy || g.in.hasEvents()
 		g.turn()
 		synctest.Wait()
-		busy = (!r.paused && g.apply.step()) || len(g.in.events) > 0 || busy
+		busy = (!r.paused && g.apply.step()) || g.in.hasEvents() || busy
 	}
 	synctest.Wait()
 	return busy
+}
+
+func (in *inbox) hasEvents() bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return len(in.events) > 0
 }
 
 func (r *replica) close() {
