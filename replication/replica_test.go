@@ -46,11 +46,7 @@ func decide(t *testing.T, script, watched string, table facts.Table) {
 		t.Helper()
 		table.Check(t, func(row string) string {
 			cluster := map[uint64]*replica{}
-			defer func() {
-				for _, r := range cluster {
-					r.close()
-				}
-			}()
+			defer closeAll(cluster)
 			return playReplica(t, 1, cluster, strings.Replace(script, "%", row, 1)).result(watched)
 		})
 	})
@@ -133,6 +129,19 @@ func (in *inbox) hasEvents() bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	return len(in.events) > 0
+}
+
+// closeAll first ends the calls of all nodes. A node would otherwise still ask a peer that is closing.
+func closeAll(cluster map[uint64]*replica) {
+	for _, r := range cluster {
+		if r != nil {
+			r.n.cancel()
+		}
+	}
+	synctest.Wait()
+	for _, r := range cluster {
+		r.close()
+	}
 }
 
 func (r *replica) close() {

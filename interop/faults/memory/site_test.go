@@ -201,16 +201,17 @@ func (s *site) consume(q int) error {
 }
 
 // deadLetter pushes a queue's messages out by a policy. The consumer of the dead letters starts only
-// when no more of them arrive.
+// when they have almost stopped. During an alarm, about one still arrives each second.
 func (s *site) deadLetter(q int) error {
 	policy := `{"pattern": "^%s$", "priority": 1, "definition": {"max-length": 0, "dead-letter-exchange": %q}}`
 	if err := s.put("/api/policies/%2F/"+deadName(q), fmt.Sprintf(policy, queueName(q), deadName(q))); err != nil {
 		return err
 	}
-	before := int64(-1)
+	const trickle = 10
+	before := int64(-trickle)
 	for range time.Tick(time.Second) {
 		now, _ := s.first.Queue(s.t.Context(), deadName(q))
-		if now.Messages == before {
+		if now.Messages-before < trickle {
 			break
 		}
 		before = now.Messages
