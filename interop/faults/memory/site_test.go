@@ -210,11 +210,19 @@ func (s *site) deadLetter(q int) error {
 	const trickle = 10
 	before := int64(-trickle)
 	for range time.Tick(time.Second) {
-		now, _ := s.first.Queue(s.t.Context(), deadName(q))
-		if now.Messages-before < trickle {
+		var now int64
+		err := harness.Await(timeout, func(ctx context.Context) error {
+			queue, err := s.first.Queue(ctx, deadName(q))
+			now = queue.Messages
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		if now-before < trickle {
 			break
 		}
-		before = now.Messages
+		before = now
 	}
 	return s.drain(q, deadName(q))
 }
