@@ -175,7 +175,7 @@ func isUnreplicated(g api.Group) bool {
 // the check instead would block every restart of the node.
 func outageWarnings(groups []api.Group, self func(id uint64) bool) (warnings []string) {
 	const text = "this node has the only replica of Raft group %d: a stop makes the group's vhosts unavailable, " +
-		"and their publishers at other nodes need confirms to lose nothing"
+		"and closes their clients at all nodes"
 	for _, g := range groups {
 		if isUnreplicated(g) && self(g.Voters[0]) {
 			warnings = append(warnings, fmt.Sprintf(text, g.Group))

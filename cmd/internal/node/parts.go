@@ -154,7 +154,10 @@ func (n *Node) newBroker() *session.Broker {
 // standby.
 func (n *Node) openSite() error {
 	n.pairing = newPairing(n)
-	n.drain = drain.New(drain.Options{Groups: n.groups, Logger: n.log, StopTime: func() time.Duration { return n.o.Live.Now().Drain() }})
+	n.drain = drain.New(drain.Options{
+		Groups: n.groups, Logger: n.log, VhostHome: n.VhostHome,
+		StopTime: func() time.Duration { return n.o.Live.Now().Drain() },
+	})
 	n.sitemap = newSitemap(n)
 	unchecked, err := standby.Unchecked(n.dir, n.cfg.Witness, n.founding)
 	if err != nil {

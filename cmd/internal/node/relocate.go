@@ -42,5 +42,8 @@ func (n *Node) checkVhostData(ctx context.Context, name string, group uint64) er
 	if err := n.drain.Refusal(name); err != nil && v.Relocation.Halted {
 		return err
 	}
+	if err := n.drain.GroupRefusal(group); err != nil {
+		return err
+	}
 	return n.relocator.CheckData(ctx, v, group)
 }

@@ -37,6 +37,8 @@ const (
 	stepJobs  = "jobs"
 	stepClose = "close"
 	stepEnd   = "end"
+	// stepQuorum is the only step of a node's stop. Older versions finish it without doing anything.
+	stepQuorum = "quorum"
 )
 
 type request struct {
@@ -76,19 +78,24 @@ func (s *Service) End(ctx context.Context, id string) {
 
 // askAll reports whether every node that can have clients has finished a step.
 func (s *Service) askAll(ctx context.Context, op Operation, step string, jobsUntil time.Time) bool {
-	var nodes []uint64
-	done := s.o.Groups.View(groups.System, func(m *core.Machine) {
+	nodes, done := s.registeredNodes()
+	answers, failed := stepMethod.CallAll(ctx, s.o.Groups.Peers(), nodes, request{op, step, time.Until(jobsUntil).Milliseconds()})
+	for _, node := range nodes {
+		done = done && (answers[node] || errors.Is(failed[node], peer.ErrUnknownMethod))
+	}
+	return done
+}
+
+// registeredNodes returns the nodes that can have clients.
+func (s *Service) registeredNodes() (nodes []uint64, known bool) {
+	known = s.o.Groups.View(groups.System, func(m *core.Machine) {
 		for _, n := range m.Nodes() {
 			if n.Up {
 				nodes = append(nodes, n.Node)
 			}
 		}
 	})
-	answers, failed := stepMethod.CallAll(ctx, s.o.Groups.Peers(), nodes, request{op, step, time.Until(jobsUntil).Milliseconds()})
-	for _, node := range nodes {
-		done = done && (answers[node] || errors.Is(failed[node], peer.ErrUnknownMethod))
-	}
-	return done
+	return nodes, known
 }
 
 // share is one node's part of an Operation.
@@ -100,6 +107,8 @@ type share struct {
 	began    time.Time
 	admitted bool                    // new clients have been admitted; constant once the close has begun
 	finished map[string]*atomic.Bool // of the steps that have begun
+
+	refusedGroups []uint64 // set by stepQuorum
 }
 
 func (s *Service) takeStep(q request) (finished bool) {
@@ -133,7 +142,9 @@ func (s *Service) runStep(x *share, q request, finished *atomic.Bool) {
 	until := time.Now().Add(time.Duration(q.JobsMillis) * time.Millisecond)
 	switch q.Step {
 	case stepJobs:
-		s.awaitJobs(x.ctx, q.Vhost, entry.PauseNone, until)
+		s.awaitJobs(x.ctx, func() []*endpoint.Conn { return s.connections(q.Vhost) }, entry.PauseNone, until)
+	case stepQuorum:
+		s.drainForQuorum(x, until)
 	case stepClose:
 		list := s.connections(q.Vhost)
 		if !x.admitted { // new clients are waiting for the end of the move

@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp"
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -36,6 +37,8 @@ type Options struct {
 	Logger *slog.Logger
 	// StopTime returns the setting drain-seconds.
 	StopTime func() time.Duration
+	// VhostHome returns the Raft groups of a vhost.
+	VhostHome func(vhost string) (session.Home, bool)
 }
 
 // Service drains the clients of its node, and coordinates the drains of all nodes.
@@ -43,15 +46,18 @@ type Service struct {
 	o       Options
 	clients *amqp.Server
 
+	stopping atomic.Bool
+
 	mu      sync.Mutex
 	shares  map[string]*share // by the operation's id
 	stopped bool
 }
 
-// New returns a Service, and registers its handler for the other nodes.
+// New returns a Service, and registers its handlers for the other nodes.
 func New(o Options) *Service {
 	s := &Service{o: o, shares: map[string]*share{}}
 	stepMethod.Serve(o.Groups.Peers(), s.takeStep)
+	stoppingMethod.Serve(o.Groups.Peers(), func(peer.None) bool { return s.stopping.Load() })
 	return s
 }
 
@@ -65,8 +71,8 @@ func (s *Service) Open() int { return s.clients.Open() }
 // time of its own.
 func (s *Service) JobTime() time.Duration { return s.o.StopTime() / 2 }
 
-// Stop drains and closes all clients of a node that stops. It leaves a tenth of the time of ctx for the
-// rest of the stop.
+// Stop drains and closes all clients of a node that stops, and the other nodes' clients that cannot do
+// without it. It leaves a tenth of the time of ctx for the rest of the stop.
 func (s *Service) Stop(ctx context.Context, reason string) error {
 	left := s.o.StopTime()
 	if end, ok := ctx.Deadline(); ok {
@@ -75,9 +81,16 @@ func (s *Service) Stop(ctx context.Context, reason string) error {
 	ctx, cancel := context.WithTimeout(ctx, left-left/10)
 	defer cancel()
 	how := endpoint.Disconnection{JobsUntil: time.Now().Add(min(s.JobTime(), left/2)), ConfirmWait: min(confirmWait, left/4)}
-	s.awaitJobs(ctx, "", entry.PauseLasting, how.JobsUntil)
+	s.stopping.Store(true) // before the others are told, so that two nodes that stop together do not count on each other
+	var others sync.WaitGroup
+	others.Go(func() {
+		defer panics.Recover(s.o.Logger, panics.Task, nil)
+		s.awaitOtherNodes(ctx, how.JobsUntil)
+	})
+	s.awaitJobs(ctx, s.allConnections, entry.PauseLasting, how.JobsUntil)
 	how.Why = s.clients.StopAccepting(reason)
-	s.disconnect(ctx, s.connections(""), how)
+	s.disconnect(ctx, s.allConnections(), how)
+	others.Wait()
 	s.endShares()
 	return s.clients.Close(ctx, reason)
 }
@@ -85,8 +98,8 @@ func (s *Service) Stop(ctx context.Context, reason string) error {
 // Evict drains and closes the clients of a node that keeps running, and refuses new ones already.
 func (s *Service) Evict(ctx context.Context, reason string) {
 	how := endpoint.Disconnection{Why: session.Error{Text: reason}, JobsUntil: time.Now().Add(s.JobTime()), ConfirmWait: confirmWait}
-	s.awaitJobs(ctx, "", entry.PauseLasting, how.JobsUntil)
-	all := attached(s.connections(""))
+	s.awaitJobs(ctx, s.allConnections, entry.PauseLasting, how.JobsUntil)
+	all := attached(s.allConnections())
 	portion := max(len(all)/portions+1, portionMin)
 	task.Each(s.o.Logger, panics.Connection, all, func(i int, c *endpoint.Conn) {
 		task.Sleep(ctx, time.Duration(i/portion)*portionInterval)
@@ -94,9 +107,11 @@ func (s *Service) Evict(ctx context.Context, reason string) {
 	})
 }
 
+func (s *Service) allConnections() []*endpoint.Conn { return s.clients.Endpoints() }
+
 // connections returns the node's connections to a vhost, or with "" all connections.
 func (s *Service) connections(vhost string) []*endpoint.Conn {
-	return slices.DeleteFunc(s.clients.Endpoints(), func(c *endpoint.Conn) bool { return vhost != "" && c.Vhost() != vhost })
+	return slices.DeleteFunc(s.allConnections(), func(c *endpoint.Conn) bool { return vhost != "" && c.Vhost() != vhost })
 }
 
 func attached(list []*endpoint.Conn) []*endpoint.Conn {
@@ -105,7 +120,7 @@ func attached(list []*endpoint.Conn) []*endpoint.Conn {
 
 // awaitJobs waits until the clients have settled their deliveries, including those that connect
 // meanwhile.
-func (s *Service) awaitJobs(ctx context.Context, vhost string, pause entry.DrainPause, until time.Time) {
+func (s *Service) awaitJobs(ctx context.Context, list func() []*endpoint.Conn, pause entry.DrainPause, until time.Time) {
 	ctx, cancel := context.WithDeadline(ctx, until)
 	defer cancel()
 	var running sync.WaitGroup
@@ -113,7 +128,7 @@ func (s *Service) awaitJobs(ctx context.Context, vhost string, pause entry.Drain
 	var busy atomic.Int64
 	seen := map[*endpoint.Conn]bool{}
 	for ctx.Err() == nil {
-		for _, c := range attached(s.connections(vhost)) {
+		for _, c := range attached(list()) {
 			if seen[c] {
 				continue
 			}

@@ -3,10 +3,7 @@ package simulation
 import (
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"time"
-
-	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
 const maintenanceSteps = 3
@@ -59,18 +56,7 @@ func RestartNode(w *World, random *rand.Rand) (end func()) {
 			w.Eventf("%s is not stopped: %v", n.Name, err)
 			return nothing
 		}
-		if len(n.Site.Nodes) > 1 && n.hasOnlyReplica() { // for the other nodes' clients, its stop is an outage
-			w.Eventf("%s is not stopped, because it has a group's only replica", n.Name)
-			return nothing
-		}
 		n.Stop()
 		return n.Start
 	})
-}
-
-// hasOnlyReplica reports whether the node is the only voter of some group.
-func (n *Node) hasOnlyReplica() bool {
-	var groups []api.Group
-	n.world.Await("the groups are listed", func() error { return n.world.Operator.Get(n, "/api/groups", &groups) })
-	return slices.ContainsFunc(groups, func(g api.Group) bool { return slices.Equal(g.Voters, []uint64{n.Config.NodeID}) })
 }
