@@ -111,9 +111,11 @@ func TestALeaderWithAFullDiskBecomesReadOnlyAndAnotherTakesOver(t *testing.T) {
 			}
 		}
 	}
+	after := c.files(t, leader.id)
 	for _, name := range before {
-		mayBeRenamed := slices.Contains([]string{".spare", ".end", ".reached"}, filepath.Ext(name))
-		if !mayBeRenamed && !slices.Contains(c.files(t, leader.id), name) {
+		kind := filepath.Ext(name)
+		renamed := kind == ".reached" && slices.ContainsFunc(after, func(now string) bool { return filepath.Ext(now) == kind })
+		if kind != ".spare" && kind != ".end" && !renamed && !slices.Contains(after, name) {
 			t.Errorf("%s is gone from the full disk", name)
 		}
 	}

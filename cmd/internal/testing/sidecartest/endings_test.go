@@ -59,7 +59,9 @@ func (a *application) closesInTime() bool {
 	go func() { closed <- a.conn.Close() }()
 	select {
 	case err := <-closed:
-		a.s.must(err)
+		if err != nil {
+			a.s.Errorf("the close has failed: %v", err)
+		}
 		return true
 	case <-time.After(3 * time.Second):
 		return false
