@@ -17,38 +17,42 @@ const garbageShare = 10
 // consumers that must end the alarm.
 var softLimit struct {
 	sync.Mutex
-	alarm  uint64 // 0 is no limit
-	set    int64
-	follow sync.Once
+	configured uint64 // the alarm's limit in the settings; 0 is no limit
+	raised     uint64 // the limit that an administrator has set since
+	set        int64
+	follow     sync.Once
 }
 
-// RaiseMemoryLimit lets the heap grow up to a memory alarm's new limit.
+// RaiseMemoryLimit lets the heap grow up to a memory alarm's new limit, until the next call. The configured
+// limit remains the minimum, because administrators also lower the alarm's limit only to block publishers.
 func RaiseMemoryLimit(bytes uint64) {
-	changeSoftLimit(func(alarm uint64) uint64 {
-		if alarm == 0 {
-			return 0
-		}
-		return max(alarm, bytes)
-	})
+	changeSoftLimit(func() { softLimit.raised = bytes })
 }
 
 // SetMemoryLimit makes the runtime collect garbage before it raises the memory alarm. 0 is no
 // limit.
 func SetMemoryLimit(bytes uint64) {
-	changeSoftLimit(func(uint64) uint64 { return bytes })
+	changeSoftLimit(func() {
+		softLimit.configured = bytes
+		softLimit.raised = 0
+	})
 	softLimit.follow.Do(func() {
-		afterGC(func() { changeSoftLimit(func(alarm uint64) uint64 { return alarm }) })
+		afterGC(func() { changeSoftLimit(func() {}) })
 	})
 }
 
-func changeSoftLimit(change func(alarm uint64) uint64) {
+func changeSoftLimit(change func()) {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
 	softLimit.Lock()
 	defer softLimit.Unlock()
-	softLimit.alarm = change(softLimit.alarm)
-	if limit := softLimitFor(softLimit.alarm, neededMemory()); limit != softLimit.set {
+	change()
+	alarm := softLimit.configured
+	if alarm != 0 {
+		alarm = max(alarm, softLimit.raised)
+	}
+	if limit := softLimitFor(alarm, neededMemory()); limit != softLimit.set {
 		softLimit.set = limit
 		debug.SetMemoryLimit(limit)
 	}

@@ -25,3 +25,16 @@ func TestTheSoftLimitLeavesRoomForGarbageDuringAnAlarm(t *testing.T) {
 	}
 	runtime.KeepAlive(backlog)
 }
+
+func TestTheSoftLimitFollowsAnAdministratorsLimitButNotBelowTheSettings(t *testing.T) {
+	t.Setenv("GOMEMLIMIT", "")
+	defer SetMemoryLimit(0)
+	const configured = 4 << 30
+	SetMemoryLimit(configured)
+	for _, limit := range []uint64{3 * configured, 2 * configured, 1, configured} {
+		RaiseMemoryLimit(limit)
+		if got, want := debug.SetMemoryLimit(-1), int64(max(limit, configured)); got != want {
+			t.Errorf("with the alarm at %d bytes, the soft limit is %d, want %d", limit, got, want)
+		}
+	}
+}
