@@ -124,6 +124,58 @@ func TestOnlyACloseThatLosesAndFreesNothingIsAnsweredInAnOutage(t *testing.T) {
 	}
 }
 
+func TestACloseThatTheSidecarHasAnsweredLosesNothingAfterwards(t *testing.T) {
+	for name, change := range map[string]func(s *site, publishAndClose func()){
+		"a lagging standby is promoted": func(s *site, publishAndClose func()) { s.failOver(publishAndClose) },
+		"the vhost moves": func(s *site, publishAndClose func()) {
+			publishAndClose()
+			s.move()
+		},
+		"an alarm begins": func(s *site, publishAndClose func()) {
+			publishAndClose()
+			s.setAlarm(true)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSite(t, func(s *site) {
+				s.addStandby(false)
+				path := s.behindHop(sidecar.Options{})
+				a := s.application().declare("q")
+				time.Sleep(time.Second) // the standby gets the session
+				var endSilence func()
+				change(s, func() {
+					a.publish("q", 0, 5)
+					s.must(a.Close())
+					endSilence = path.begin(defect{holdsUp: true, holdsDown: true})
+					if !a.closesInTime() {
+						s.Error("the close has waited, although the publishes were stored")
+					}
+				})
+				endSilence()
+				time.Sleep(30 * time.Second)
+				s.wantNumbers("q", 0, 5)
+				if n := s.sessions(); n != 0 {
+					s.Errorf("%d sessions remain", n)
+				}
+			})
+		})
+	}
+}
+
+func TestACloseWaitsForPublishesThatAnAlarmWithholds(t *testing.T) {
+	withSite(t, func(s *site) {
+		a := s.application().declare("q")
+		s.setAlarm(true)
+		a.publish("q", 0, 5)
+		if a.closesInTime() {
+			s.Error("the close was answered before the publishes were stored")
+		}
+		s.setAlarm(false)
+		time.Sleep(10 * time.Second)
+		s.wantNumbers("q", 0, 5)
+	})
+}
+
 func TestACloseWaitsUntilASynchronousStandbyHasItsPublishes(t *testing.T) {
 	withSite(t, func(s *site) {
 		s.addStandby(true)
