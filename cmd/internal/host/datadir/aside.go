@@ -58,6 +58,8 @@ func (d *Dir) SetAside(subdirectory string, names []string) error {
 	if err != nil {
 		return fmt.Errorf("cannot move the data to %s: %w", d.Path(subdirectory), err)
 	}
+	d.changing.Lock()
+	defer d.changing.Unlock()
 	d.identity = Identity{}
 	d.fresh = true
 	return nil
@@ -128,6 +130,8 @@ func (d *Dir) adopt(id Identity, names []string) error {
 			return err
 		}
 	}
+	d.changing.Lock()
+	defer d.changing.Unlock()
 	if !d.ring.IsZero() {
 		id.Format = FormatEncrypted
 	}

@@ -265,12 +265,18 @@ func (d *Dir) Groups() (ids []uint64) {
 }
 
 // Fresh reports whether no node has claimed the directory yet.
-func (d *Dir) Fresh() bool { return d.fresh }
+func (d *Dir) Fresh() bool {
+	d.changing.Lock()
+	defer d.changing.Unlock()
+	return d.fresh
+}
 
 // Claim records that an unused directory belongs to the node that want describes. For a used one it
 // checks that the node id and the number of groups match. Afterwards this version may write to the
 // directory.
 func (d *Dir) Claim(want Identity) error {
+	d.changing.Lock()
+	defer d.changing.Unlock()
 	if d.fresh {
 		want.Format, want.Version, want.Made = Format, d.program.Version, d.program.Version
 		want.ReadsCookie = true
@@ -362,6 +368,8 @@ func (d *Dir) EndProvisional() error {
 
 // ReplaceClusterID records that the node is a new cluster of its own from now on.
 func (d *Dir) ReplaceClusterID(id string) error {
+	d.changing.Lock()
+	defer d.changing.Unlock()
 	next := d.identity
 	next.ClusterID = id
 	next.JoinedBefore = next.JoinedBefore || next.Joined
