@@ -206,6 +206,7 @@ func (n *Node) openSite() error {
 		AwaitStandby: n.remoteGate.AwaitStandby,
 		Vhosts:       n.accounts.FragmentedVhosts,
 		Request:      n.broker.RequestTopology,
+		Refusal:      n.drain.GroupRefusal,
 	})
 	n.relocator = newRelocator(n)
 	n.drills = newDrills(n)

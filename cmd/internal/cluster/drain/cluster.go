@@ -37,8 +37,6 @@ const (
 	stepJobs  = "jobs"
 	stepClose = "close"
 	stepEnd   = "end"
-	// stepQuorum is the only step of a node's stop. Older versions finish it without doing anything.
-	stepQuorum = "quorum"
 )
 
 type request struct {
@@ -107,8 +105,6 @@ type share struct {
 	began    time.Time
 	admitted bool                    // new clients have been admitted; constant once the close has begun
 	finished map[string]*atomic.Bool // of the steps that have begun
-
-	refusedGroups []uint64 // set by stepQuorum
 }
 
 func (s *Service) takeStep(q request) (finished bool) {
@@ -143,8 +139,6 @@ func (s *Service) runStep(x *share, q request, finished *atomic.Bool) {
 	switch q.Step {
 	case stepJobs:
 		s.awaitJobs(x.ctx, func() []*endpoint.Conn { return s.connections(q.Vhost) }, entry.PauseNone, until)
-	case stepQuorum:
-		s.drainForQuorum(x, until)
 	case stepClose:
 		list := s.connections(q.Vhost)
 		if !x.admitted { // new clients are waiting for the end of the move
@@ -171,6 +165,9 @@ func (s *Service) endShares() {
 	s.stopped = true
 	for id := range s.shares {
 		s.endShare(id)
+	}
+	for _, x := range s.otherStops {
+		x.end()
 	}
 }
 

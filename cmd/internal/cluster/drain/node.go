@@ -48,15 +48,17 @@ type Service struct {
 
 	stopping atomic.Bool
 
-	mu      sync.Mutex
-	shares  map[string]*share // by the operation's id
-	stopped bool
+	mu         sync.Mutex
+	shares     map[string]*share     // by the operation's id
+	otherStops map[string]*otherStop // by the notice's id
+	stopped    bool
 }
 
 // New returns a Service, and registers its handlers for the other nodes.
 func New(o Options) *Service {
-	s := &Service{o: o, shares: map[string]*share{}}
+	s := &Service{o: o, shares: map[string]*share{}, otherStops: map[string]*otherStop{}}
 	stepMethod.Serve(o.Groups.Peers(), s.takeStep)
+	noticeMethod.Serve(o.Groups.Peers(), s.takeNotice)
 	stoppingMethod.Serve(o.Groups.Peers(), func(peer.None) bool { return s.stopping.Load() })
 	return s
 }
@@ -70,30 +72,6 @@ func (s *Service) Open() int { return s.clients.Open() }
 // JobTime returns the time that consumers get to settle their deliveries, unless the operation has a
 // time of its own.
 func (s *Service) JobTime() time.Duration { return s.o.StopTime() / 2 }
-
-// Stop drains and closes all clients of a node that stops, and the other nodes' clients that cannot do
-// without it. It leaves a tenth of the time of ctx for the rest of the stop.
-func (s *Service) Stop(ctx context.Context, reason string) error {
-	left := s.o.StopTime()
-	if end, ok := ctx.Deadline(); ok {
-		left = time.Until(end)
-	}
-	ctx, cancel := context.WithTimeout(ctx, left-left/10)
-	defer cancel()
-	how := endpoint.Disconnection{JobsUntil: time.Now().Add(min(s.JobTime(), left/2)), ConfirmWait: min(confirmWait, left/4)}
-	s.stopping.Store(true) // before the others are told, so that two nodes that stop together do not count on each other
-	var others sync.WaitGroup
-	others.Go(func() {
-		defer panics.Recover(s.o.Logger, panics.Task, nil)
-		s.awaitOtherNodes(ctx, how.JobsUntil)
-	})
-	s.awaitJobs(ctx, s.allConnections, entry.PauseLasting, how.JobsUntil)
-	how.Why = s.clients.StopAccepting(reason)
-	s.disconnect(ctx, s.allConnections(), how)
-	others.Wait()
-	s.endShares()
-	return s.clients.Close(ctx, reason)
-}
 
 // Evict drains and closes the clients of a node that keeps running, and refuses new ones already.
 func (s *Service) Evict(ctx context.Context, reason string) {

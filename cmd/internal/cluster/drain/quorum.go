@@ -3,7 +3,6 @@ package drain
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -26,29 +25,52 @@ const (
 	quorumReason   = "no quorum: a node that this vhost needs is being stopped"
 )
 
-// stoppingMethod reports whether a node has begun its stop.
-var stoppingMethod = peer.Method[peer.None, bool]{Name: "stopping"}
+// otherStop is this node's part in another node's stop. Service.mu guards progress and refused.
+type otherStop struct {
+	end        context.CancelFunc
+	allowClose context.CancelFunc
+	progress   stopProgress
+	refused    []uint64 // the groups that admit no client
+}
 
-// awaitOtherNodes tells the other nodes of this node's stop, and waits until they have drained the
-// clients that depend on it. It does not wait for a node that fails to answer.
-func (s *Service) awaitOtherNodes(ctx context.Context, jobsUntil time.Time) {
-	if s.o.Groups.IsStandby() { // its clients have no sessions
-		return
+func (s *Service) takeNotice(q stopNotice) stopProgress {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stopped {
+		return stopProgress{JobsDone: true, Closed: true}
 	}
-	self := s.o.Groups.Self()
-	op := Operation{ID: fmt.Sprintf("stop/%d/%d", self, jobsUntil.UnixNano())}
-	waiting, _ := s.registeredNodes()
-	waiting = slices.DeleteFunc(waiting, func(node uint64) bool { return node == self })
-	for len(waiting) > 0 {
-		answers, _ := stepMethod.CallAll(ctx, s.o.Groups.Peers(), waiting, request{op, stepQuorum, time.Until(jobsUntil).Milliseconds()})
-		waiting = slices.DeleteFunc(waiting, func(node uint64) bool {
-			finished, answered := answers[node]
-			return finished || !answered
-		})
-		if len(waiting) > 0 && !task.Sleep(ctx, pollInterval) {
-			return
+	x := s.otherStops[q.ID]
+	if x == nil {
+		x = s.beginOtherStop(q)
+	}
+	if q.Close {
+		x.allowClose()
+	}
+	return x.progress
+}
+
+// beginOtherStop starts this node's part in a stop, which needs no further notice to finish. s.mu is held.
+func (s *Service) beginOtherStop(q stopNotice) *otherStop {
+	// The refusal must outlast the stopping node, or a client that reconnects loses its publishes.
+	ctx, end := context.WithTimeout(context.Background(), time.Duration(q.StopMillis)*time.Millisecond+leaseTime)
+	jobs, allowClose := context.WithTimeout(ctx, time.Duration(q.JobsMillis)*time.Millisecond)
+	x := &otherStop{end: end, allowClose: allowClose}
+	s.otherStops[q.ID] = x
+	context.AfterFunc(ctx, func() { s.locked(func() { delete(s.otherStops, q.ID) }) })
+	go func() {
+		defer panics.Recover(s.o.Logger, panics.Task, nil)
+		defer s.locked(func() { x.progress = stopProgress{JobsDone: true, Closed: true} })
+		if ending := s.endingGroups(ctx); len(ending) > 0 {
+			s.drainGroups(ctx, jobs, x, ending)
 		}
-	}
+	}()
+	return x
+}
+
+func (s *Service) locked(change func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	change()
 }
 
 // voters counts the voters of a Raft group. Those that are neither staying nor stopping do not answer.
@@ -85,24 +107,33 @@ func (s *Service) countVoters(ctx context.Context, ids []uint64) map[uint64]vote
 	return counts
 }
 
-// drainForQuorum drains this node's clients of the groups that another node's stop leaves without a quorum.
-// This node counts the voters itself. A limping node reaches none, and would have every client closed.
-func (s *Service) drainForQuorum(x *share, jobsUntil time.Time) {
-	all := s.o.Groups.All()
-	counts := s.countVoters(x.ctx, all)
-	ending := slices.DeleteFunc(slices.Clone(all), func(id uint64) bool { return !counts[id].loseQuorum() })
-	if len(ending) == 0 {
-		return
+// endingGroups returns the groups that the stops in progress leave without a quorum. This node counts the voters
+// itself, because a limping node reaches none, and would have every client closed. It counts twice, because
+// a voter that misses one request may only have stalled.
+func (s *Service) endingGroups(ctx context.Context) []uint64 {
+	ending := slices.Clone(s.o.Groups.All())
+	for range 2 {
+		counts := s.countVoters(ctx, ending)
+		ending = slices.DeleteFunc(ending, func(id uint64) bool { return !counts[id].loseQuorum() })
 	}
+	return ending
+}
+
+// drainGroups drains this node's clients of the given groups. It closes them once jobs has ended.
+func (s *Service) drainGroups(ctx, jobs context.Context, x *otherStop, ending []uint64) {
 	s.o.Logger.Info("closing the clients of Raft groups that lose their quorum by a node's stop", "groups", ending)
 	affected := func() []*endpoint.Conn {
 		return slices.DeleteFunc(s.allConnections(), func(c *endpoint.Conn) bool { return !dependsOn(ending, s.groupsOf(c)...) })
 	}
-	s.awaitJobs(x.ctx, affected, entry.PauseLasting, jobsUntil)
-	s.refuseGroups(x, ending)
-	go s.readmit(x, ending)
-	how := endpoint.Disconnection{Why: session.Error{Text: quorumReason}, JobsUntil: jobsUntil, ConfirmWait: confirmWait}
-	s.disconnect(x.ctx, affected(), how)
+	jobsUntil, _ := jobs.Deadline()
+	s.awaitJobs(ctx, affected, entry.PauseLasting, jobsUntil)
+	s.locked(func() { x.progress.JobsDone = true })
+	<-jobs.Done()
+	s.locked(func() { x.refused = ending })
+	go s.readmit(ctx, x, ending)
+	s.disconnect(ctx, affected(), endpoint.Disconnection{
+		Why: session.Error{Text: quorumReason}, JobsUntil: jobsUntil, ConfirmWait: confirmWait,
+	})
 }
 
 // groupsOf returns the group of a connection's session, or else those in which it may be attaching.
@@ -124,29 +155,23 @@ func dependsOn(ending []uint64, used ...uint64) bool {
 
 // readmit ends the refusal of each group once the group has a quorum again, or this node has noticed that
 // the quorum is gone. In between, the node would accept a client and lose its publishes.
-func (s *Service) readmit(x *share, refused []uint64) {
+func (s *Service) readmit(ctx context.Context, x *otherStop, refused []uint64) {
 	defer panics.Recover(s.o.Logger, panics.Task, nil)
-	for len(refused) > 0 && task.Sleep(x.ctx, quorumInterval) {
-		counts := s.countVoters(x.ctx, refused)
+	for len(refused) > 0 && task.Sleep(ctx, quorumInterval) {
+		counts := s.countVoters(ctx, refused)
 		refused = slices.DeleteFunc(slices.Clone(refused), func(id uint64) bool {
 			return counts[id].keepQuorum() || (counts[id].stopping == 0 && !s.o.Groups.Registered(id))
 		})
-		s.refuseGroups(x, refused)
+		s.locked(func() { x.refused = refused })
 	}
-}
-
-func (s *Service) refuseGroups(x *share, ids []uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	x.refusedGroups = ids
 }
 
 // GroupRefusal returns the error for a new client of a Raft group that is losing its quorum by a stop, or nil.
 func (s *Service) GroupRefusal(group uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, x := range s.shares {
-		if dependsOn(x.refusedGroups, group) {
+	for _, x := range s.otherStops {
+		if dependsOn(x.refused, group) {
 			return errors.New(quorumReason)
 		}
 	}

@@ -49,7 +49,7 @@ func (s *Service) Choose(ctx context.Context, v session.Fragmented) uint64 {
 		}
 		l.read = time.Now()
 	}
-	candidates := s.available(v, 0)
+	candidates := slices.DeleteFunc(s.available(v, 0), func(group uint64) bool { return s.o.Refusal(group) != nil })
 	if len(candidates) == 0 {
 		candidates = v.Fragments.Groups()
 	}

@@ -34,6 +34,8 @@ type Options struct {
 	// AwaitStandby returns once the standby has a group's present state, if the vhost's policy asks
 	// for that.
 	AwaitStandby func(ctx context.Context, group uint64, vhost string) error
+	// Refusal returns why a group admits no client although it has a leader, or nil.
+	Refusal func(group uint64) error
 }
 
 // Service does one node's work for all fragmented vhosts.

@@ -1,7 +1,9 @@
 package simulation
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"slices"
 	"strconv"
 	"sync"
@@ -91,18 +93,106 @@ func TestAStopThatEndsAQuorumLosesNoUnconfirmedPublish(t *testing.T) {
 	}
 }
 
+// startWithOnlyReplica starts three nodes with the unreplicated vhost "single". It returns that vhost's node and another.
+func startWithOnlyReplica(w *World, drainSeconds float64) (only, other *Node) {
+	s := w.AddSite("a", 3)
+	for _, n := range s.Nodes {
+		n.Config.DrainSeconds = drainSeconds
+	}
+	s.Start()
+	w.AwaitReady()
+	group := addVhost(w, "single", placementRule{Replicas: 1}, api.NewVhost{}).Group
+	only = s.Nodes[awaitGroup(w, group).Leader-1]
+	return only, s.without(only)[0]
+}
+
+// holdJob has a client of the node take a job, which delays the node's stop until it is acknowledged.
+func (n *Node) holdJob(vhost string) amqp.Delivery {
+	c := n.openClient(vhost)
+	c.declare("classic", "jobs")
+	c.store("jobs", "a job")
+	return nextFrom(n.world, "the job", c.subscribe("jobs", false))
+}
+
+// beginStop starts the node's stop. The result waits for its end.
+func (n *Node) beginStop() (wait func()) {
+	var stopping sync.WaitGroup
+	stopping.Go(n.Stop)
+	return stopping.Wait
+}
+
 func TestTheStopOfAnOnlyReplicaLosesNoUnconfirmedPublishAndSparesOtherVhosts(t *testing.T) {
+	for name, stop := range map[string]func(only, other *Node){
+		"at once": func(only, _ *Node) { only.Stop() },
+		"after a long job": func(only, _ *Node) {
+			only.holdJob("single")
+			only.Stop()
+		},
+		"while the publisher's node is briefly silent": func(only, other *Node) {
+			reconnect := partition(other.world, []string{other.Name}, peersOf(other))
+			defer only.beginStop()()
+			time.Sleep(2500 * time.Millisecond)
+			reconnect()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			Run(t, 1, func(w *World) {
+				only, other := startWithOnlyReplica(w, 30)
+				bystander := other.openClient("")
+				other.wantNoLossBy("single", func() { stop(only, other) })
+				if bystander.conn.IsClosed() {
+					w.Errorf("the client of a replicated vhost was closed")
+				}
+			})
+		})
+	}
+}
+
+func TestAStopThatEndsAQuorumLetsAJobPublishThroughAnotherNode(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		only, other := startWithOnlyReplica(w, 10)
+		results := other.openClient("single")
+		results.declare("classic", "results")
+		job := only.holdJob("single")
+		defer only.beginStop()()
+		time.Sleep(2 * time.Second)
+		results.store("results", "the result")
+		w.Must("acknowledge the job", job.Ack(false))
+	})
+}
+
+func TestAStopThatEndsOneFragmentRefusesNoClientOfTheOthers(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		Cluster(3)(w)
-		s := w.Sites[0]
-		group := addVhost(w, "single", placementRule{Replicas: 1}, api.NewVhost{}).Group
-		only := s.Nodes[awaitGroup(w, group).Leader-1]
-		other := s.without(only)[0]
-		bystander := other.openClient("")
-		other.wantNoLossBy("single", only.Stop)
-		if bystander.conn.IsClosed() {
-			w.Errorf("the client of a replicated vhost was closed")
+		fragments := 3
+		vhost := addVhost(w, "split", placementRule{Groups: fragments, Replicas: 1}, api.NewVhost{Fragments: &fragments})
+		only := w.Sites[0].Nodes[awaitGroup(w, vhost.Group).Leader-1]
+		other := w.Sites[0].without(only)[0]
+		slow, err := amqp.DialConfig(only.AMQPURL(), amqp.Config{Dial: func(network, address string) (net.Conn, error) {
+			conn, err := w.Clients.DialContext(context.Background(), network, address)
+			return laggingConn{conn, time.Second}, err
+		}})
+		w.Must("open a connection whose late close prolongs the stop", err)
+		defer hangUp(slow)
+		defer only.beginStop()()
+		time.Sleep(500 * time.Millisecond)
+		for range 4 * fragments {
+			other.openClient("split")
 		}
+	})
+}
+
+func TestAStopThatMeetsABrieflySilentVoterClosesNoClient(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		s := startSiteOfGroups(w, 3, 1)
+		client := s.Nodes[0].openClient("")
+		s.Nodes[1].holdJob("")
+		reconnect := partition(w, []string{s.Nodes[2].Name}, peersOf(s.Nodes[2]))
+		awaitStop := s.Nodes[1].beginStop()
+		time.Sleep(2600 * time.Millisecond)
+		reconnect()
+		awaitStop()
+		client.store("jobs", "another job")
 	})
 }
 

@@ -1,0 +1,95 @@
+package drain
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
+)
+
+// stopNotice tells the other nodes of a node's stop. It is repeated until they have finished.
+type stopNotice struct {
+	ID         string `json:"id"`
+	JobsMillis int64  `json:"jobs_millis"` // the time that is left for jobs
+	StopMillis int64  `json:"stop_millis"` // the time that is left for the whole drain
+	// Close is set once no node waits for a job. An earlier close would keep a job from publishing its
+	// result through another node.
+	Close bool `json:"close"`
+}
+
+// stopProgress is a node's response to a stopNotice.
+type stopProgress struct {
+	JobsDone bool `json:"jobs_done"`
+	Closed   bool `json:"closed"`
+}
+
+var (
+	noticeMethod = peer.Method[stopNotice, stopProgress]{Name: "stop-notice"}
+	// stoppingMethod reports whether a node has begun its stop.
+	stoppingMethod = peer.Method[peer.None, bool]{Name: "stopping"}
+)
+
+// Stop drains and closes all clients of a node that stops, and the other nodes' clients that cannot do
+// without it. It leaves a tenth of the time of ctx for the rest of the stop.
+func (s *Service) Stop(ctx context.Context, reason string) error {
+	left := s.o.StopTime()
+	if end, ok := ctx.Deadline(); ok {
+		left = time.Until(end)
+	}
+	ctx, cancel := context.WithTimeout(ctx, left-left/10)
+	defer cancel()
+	how := endpoint.Disconnection{JobsUntil: time.Now().Add(min(s.JobTime(), left/2)), ConfirmWait: min(confirmWait, left/4)}
+	s.stopping.Store(true) // before the others are told, so that two nodes that stop together do not count on each other
+	ownJobs, endOwnJobs := context.WithCancel(ctx)
+	othersDone := make(chan struct{})
+	go func() {
+		defer close(othersDone)
+		defer panics.Recover(s.o.Logger, panics.Task, nil)
+		s.awaitOtherNodes(ctx, ownJobs, how.JobsUntil)
+	}()
+	s.awaitJobs(ctx, s.allConnections, entry.PauseLasting, how.JobsUntil)
+	endOwnJobs()
+	how.Why = s.clients.StopAccepting(reason)
+	s.disconnect(ctx, s.allConnections(), how)
+	<-othersDone
+	s.endShares()
+	return s.clients.Close(ctx, reason)
+}
+
+// awaitOtherNodes tells the other nodes of this node's stop, and waits until they have drained the
+// clients that depend on it. ownJobs ends when this node's clients have finished their jobs.
+func (s *Service) awaitOtherNodes(ctx, ownJobs context.Context, jobsUntil time.Time) {
+	if s.o.Groups.IsStandby() { // its clients have no sessions
+		return
+	}
+	self := s.o.Groups.Self()
+	stopUntil, _ := ctx.Deadline()
+	notice := stopNotice{ID: fmt.Sprintf("%d/%d", self, jobsUntil.UnixNano())}
+	waiting, _ := s.registeredNodes()
+	waiting = slices.DeleteFunc(waiting, func(node uint64) bool { return node == self })
+	for len(waiting) > 0 {
+		notice.JobsMillis = time.Until(jobsUntil).Milliseconds()
+		notice.StopMillis = time.Until(stopUntil).Milliseconds()
+		progress, failed := noticeMethod.CallAll(ctx, s.o.Groups.Peers(), waiting, notice)
+		registered, _ := s.registeredNodes()
+		waiting = slices.DeleteFunc(waiting, func(node uint64) bool {
+			// A silent node may only have stalled, and still have clients.
+			silent := errors.Is(failed[node], context.DeadlineExceeded) && slices.Contains(registered, node)
+			return progress[node].Closed || (failed[node] != nil && !silent)
+		})
+		hasJobs := func(node uint64) bool { return !progress[node].JobsDone }
+		notice.Close = ownJobs.Err() != nil && !slices.ContainsFunc(waiting, hasJobs)
+		if len(waiting) > 0 && !task.Sleep(ctx, pollInterval) {
+			s.o.Logger.Warn("other nodes have not finished their part of this stop; if it ends a quorum, "+
+				"their clients' last unconfirmed publishes may be lost", "nodes", waiting)
+			return
+		}
+	}
+}
