@@ -164,8 +164,12 @@ func (s *site) passTraffic() error {
 		return err
 	}
 	left := 150 * s.confirmed / bodyBytes
-	err := harness.Await(timeout, func(context.Context) error {
+	err := harness.Await(timeout, func(ctx context.Context) error {
 		if err := s.setAlarms(85); err != nil {
+			return err
+		}
+		// Each connection that is blocked and abandoned takes memory until the alarm ends.
+		if err := s.first.Get(ctx, "/api/health/checks/alarms", new(any)); err != nil {
 			return err
 		}
 		passed, err := s.publish(left, blockSize, func(int) []byte { return frames })
