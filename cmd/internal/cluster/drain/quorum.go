@@ -27,6 +27,7 @@ const (
 
 // otherStop is this node's part in another node's stop. Service.mu guards progress and refused.
 type otherStop struct {
+	until      time.Time // the stopping node waits no longer
 	end        context.CancelFunc
 	allowClose context.CancelFunc
 	progress   stopProgress
@@ -52,15 +53,16 @@ func (s *Service) takeNotice(q stopNotice) stopProgress {
 // beginOtherStop starts this node's part in a stop, which needs no further notice to finish. s.mu is held.
 func (s *Service) beginOtherStop(q stopNotice) *otherStop {
 	// The refusal must outlast the stopping node, or a client that reconnects loses its publishes.
-	ctx, end := context.WithTimeout(context.Background(), time.Duration(q.StopMillis)*time.Millisecond+leaseTime)
-	jobs, allowClose := context.WithTimeout(ctx, time.Duration(q.JobsMillis)*time.Millisecond)
-	x := &otherStop{end: end, allowClose: allowClose}
+	until := time.Now().Add(time.Duration(q.StopMillis) * time.Millisecond)
+	ctx, end := context.WithDeadline(context.Background(), until.Add(leaseTime))
+	jobs, allowClose := context.WithCancel(ctx)
+	x := &otherStop{until: until, end: end, allowClose: allowClose}
 	s.otherStops[q.ID] = x
 	context.AfterFunc(ctx, func() { s.locked(func() { delete(s.otherStops, q.ID) }) })
 	go func() {
 		defer panics.Recover(s.o.Logger, panics.Task, nil)
 		defer s.locked(func() { x.progress = stopProgress{JobsDone: true, Closed: true} })
-		if ending := s.endingGroups(ctx); len(ending) > 0 {
+		if ending := s.endingGroups(ctx, time.Until(until)/5); len(ending) > 0 {
 			s.drainGroups(ctx, jobs, x, ending)
 		}
 	}()
@@ -110,30 +112,35 @@ func (s *Service) countVoters(ctx context.Context, ids []uint64) map[uint64]vote
 // endingGroups returns the groups that the stops in progress leave without a quorum. This node counts the voters
 // itself, because a limping node reaches none, and would have every client closed. It counts twice, because
 // a voter that misses one request may only have stalled.
-func (s *Service) endingGroups(ctx context.Context) []uint64 {
+func (s *Service) endingGroups(ctx context.Context, timeout time.Duration) []uint64 {
 	ending := slices.Clone(s.o.Groups.All())
 	for range 2 {
-		counts := s.countVoters(ctx, ending)
+		limited, cancel := context.WithTimeout(ctx, timeout)
+		counts := s.countVoters(limited, ending)
+		cancel()
 		ending = slices.DeleteFunc(ending, func(id uint64) bool { return !counts[id].loseQuorum() })
 	}
 	return ending
 }
 
-// drainGroups drains this node's clients of the given groups. It closes them once jobs has ended.
+// drainGroups drains this node's clients of the given groups. It closes them once jobs has ended, or the time
+// for jobs. Half of the time is kept for the close, because only the close saves the last publishes.
 func (s *Service) drainGroups(ctx, jobs context.Context, x *otherStop, ending []uint64) {
 	s.o.Logger.Info("closing the clients of Raft groups that lose their quorum by a node's stop", "groups", ending)
 	affected := func() []*endpoint.Conn {
-		return slices.DeleteFunc(s.allConnections(), func(c *endpoint.Conn) bool { return !dependsOn(ending, s.groupsOf(c)...) })
+		return slices.DeleteFunc(s.allConnections(), func(c *endpoint.Conn) bool {
+			return c.Info().Exact || !dependsOn(ending, s.groupsOf(c)...) // a sidecar resends its publishes
+		})
 	}
-	jobsUntil, _ := jobs.Deadline()
+	left := time.Until(x.until)
+	jobsUntil := time.Now().Add(min(s.JobTime(), left/3))
 	s.awaitJobs(ctx, affected, entry.PauseLasting, jobsUntil)
 	s.locked(func() { x.progress.JobsDone = true })
-	<-jobs.Done()
+	task.Sleep(jobs, time.Until(jobsUntil))
 	s.locked(func() { x.refused = ending })
 	go s.readmit(ctx, x, ending)
-	s.disconnect(ctx, affected(), endpoint.Disconnection{
-		Why: session.Error{Text: quorumReason}, JobsUntil: jobsUntil, ConfirmWait: confirmWait,
-	})
+	// There is no further time for jobs, because a long refusal would outlast the leases of sidecars that must resume.
+	s.disconnect(ctx, affected(), endpoint.Disconnection{Why: session.Error{Text: quorumReason}, ConfirmWait: min(confirmWait, left/6)})
 }
 
 // groupsOf returns the group of a connection's session, or else those in which it may be attaching.

@@ -17,8 +17,7 @@ import (
 // stopNotice tells the other nodes of a node's stop. It is repeated until they have finished.
 type stopNotice struct {
 	ID         string `json:"id"`
-	JobsMillis int64  `json:"jobs_millis"` // the time that is left for jobs
-	StopMillis int64  `json:"stop_millis"` // the time that is left for the whole drain
+	StopMillis int64  `json:"stop_millis"` // the time that is left for the drain
 	// Close is set once no node waits for a job. An earlier close would keep a job from publishing its
 	// result through another node.
 	Close bool `json:"close"`
@@ -32,7 +31,7 @@ type stopProgress struct {
 
 var (
 	noticeMethod = peer.Method[stopNotice, stopProgress]{Name: "stop-notice"}
-	// stoppingMethod reports whether a node has begun its stop.
+	// stoppingMethod reports whether a node is about to exit.
 	stoppingMethod = peer.Method[peer.None, bool]{Name: "stopping"}
 )
 
@@ -46,46 +45,49 @@ func (s *Service) Stop(ctx context.Context, reason string) error {
 	ctx, cancel := context.WithTimeout(ctx, left-left/10)
 	defer cancel()
 	how := endpoint.Disconnection{JobsUntil: time.Now().Add(min(s.JobTime(), left/2)), ConfirmWait: min(confirmWait, left/4)}
-	s.stopping.Store(true) // before the others are told, so that two nodes that stop together do not count on each other
-	ownJobs, endOwnJobs := context.WithCancel(ctx)
+	// The other nodes are told last, so that they serve their clients for as long as possible, and judge
+	// the quorum as it is at this node's exit. Slow clients here must not take all of their time, though.
+	ownDrain, endOwnDrain := context.WithTimeout(ctx, left*2/3)
 	othersDone := make(chan struct{})
 	go func() {
 		defer close(othersDone)
 		defer panics.Recover(s.o.Logger, panics.Task, nil)
-		s.awaitOtherNodes(ctx, ownJobs, how.JobsUntil)
+		<-ownDrain.Done()
+		s.awaitOtherNodes(ctx)
 	}()
 	s.awaitJobs(ctx, s.allConnections, entry.PauseLasting, how.JobsUntil)
-	endOwnJobs()
 	how.Why = s.clients.StopAccepting(reason)
 	s.disconnect(ctx, s.allConnections(), how)
+	endOwnDrain()
 	<-othersDone
 	s.endShares()
 	return s.clients.Close(ctx, reason)
 }
 
 // awaitOtherNodes tells the other nodes of this node's stop, and waits until they have drained the
-// clients that depend on it. ownJobs ends when this node's clients have finished their jobs.
-func (s *Service) awaitOtherNodes(ctx, ownJobs context.Context, jobsUntil time.Time) {
+// clients that depend on it.
+func (s *Service) awaitOtherNodes(ctx context.Context) {
+	s.stopping.Store(true)      // before the others are told, so that two nodes that stop together do not count on each other
 	if s.o.Groups.IsStandby() { // its clients have no sessions
 		return
 	}
 	self := s.o.Groups.Self()
-	stopUntil, _ := ctx.Deadline()
-	notice := stopNotice{ID: fmt.Sprintf("%d/%d", self, jobsUntil.UnixNano())}
-	waiting, _ := s.registeredNodes()
-	waiting = slices.DeleteFunc(waiting, func(node uint64) bool { return node == self })
-	for len(waiting) > 0 {
-		notice.JobsMillis = time.Until(jobsUntil).Milliseconds()
-		notice.StopMillis = time.Until(stopUntil).Milliseconds()
+	until, _ := ctx.Deadline()
+	notice := stopNotice{ID: fmt.Sprintf("%d/%d", self, until.UnixNano())}
+	finished := map[uint64]bool{self: true}
+	unfinished := func() []uint64 { // a node may start, or be declared down, meanwhile
+		nodes, _ := s.registeredNodes()
+		return slices.DeleteFunc(nodes, func(node uint64) bool { return finished[node] })
+	}
+	for waiting := unfinished(); len(waiting) > 0; {
+		notice.StopMillis = time.Until(until).Milliseconds()
 		progress, failed := noticeMethod.CallAll(ctx, s.o.Groups.Peers(), waiting, notice)
-		registered, _ := s.registeredNodes()
-		waiting = slices.DeleteFunc(waiting, func(node uint64) bool {
-			// A silent node may only have stalled, and still have clients.
-			silent := errors.Is(failed[node], context.DeadlineExceeded) && slices.Contains(registered, node)
-			return progress[node].Closed || (failed[node] != nil && !silent)
-		})
-		hasJobs := func(node uint64) bool { return !progress[node].JobsDone }
-		notice.Close = ownJobs.Err() != nil && !slices.ContainsFunc(waiting, hasJobs)
+		for _, node := range waiting {
+			silent := errors.Is(failed[node], context.DeadlineExceeded) // it may only have stalled, and still have clients
+			finished[node] = progress[node].Closed || (failed[node] != nil && !silent)
+		}
+		waiting = unfinished()
+		notice.Close = !slices.ContainsFunc(waiting, func(node uint64) bool { return !progress[node].JobsDone })
 		if len(waiting) > 0 && !task.Sleep(ctx, pollInterval) {
 			s.o.Logger.Warn("other nodes have not finished their part of this stop; if it ends a quorum, "+
 				"their clients' last unconfirmed publishes may be lost", "nodes", waiting)

@@ -68,15 +68,11 @@ func TestAStopThatEndsAQuorumLosesNoUnconfirmedPublish(t *testing.T) {
 			first.Stop()
 			second.Stop()
 		},
-		"after a kill": func(_, first, second *Node) {
+		"with a kill during the wait for a job": func(_, first, second *Node) {
+			second.holdJob("")
+			defer second.beginStop()()
+			time.Sleep(time.Second)
 			first.Kill()
-			time.Sleep(noticeTime)
-			second.Stop()
-		},
-		"after a loss of power": func(_, first, second *Node) {
-			first.PowerOff()
-			time.Sleep(noticeTime)
-			second.Stop()
 		},
 		"together":          func(_, first, second *Node) { stopTogether(first, second) },
 		"the whole cluster": func(kept, first, second *Node) { stopTogether(kept, first, second) },
@@ -90,6 +86,19 @@ func TestAStopThatEndsAQuorumLosesNoUnconfirmedPublish(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+func TestAStopThatFollowsAFailureLosesNoUnconfirmedPublish(t *testing.T) {
+	for name, fail := range map[string]func(*Node){"a kill": (*Node).Kill, "a loss of power": (*Node).PowerOff} {
+		t.Run(name, func(t *testing.T) {
+			Run(t, 1, func(w *World) {
+				s := startSiteOfGroups(w, 3, 1)
+				fail(s.Nodes[0])
+				time.Sleep(3 * noticeTime) // the failure itself may close clients
+				s.Nodes[1].wantNoLossBy("", s.Nodes[2].Stop)
+			})
+		})
 	}
 }
 
@@ -128,6 +137,13 @@ func TestTheStopOfAnOnlyReplicaLosesNoUnconfirmedPublishAndSparesOtherVhosts(t *
 			only.holdJob("single")
 			only.Stop()
 		},
+		"while the publisher's node restarts": func(only, other *Node) {
+			only.holdJob("single")
+			other.Stop()
+			time.Sleep(noticeTime)
+			defer only.beginStop()()
+			other.Start()
+		},
 		"while the publisher's node is briefly silent": func(only, other *Node) {
 			reconnect := partition(other.world, []string{other.Name}, peersOf(other))
 			defer only.beginStop()()
@@ -138,7 +154,7 @@ func TestTheStopOfAnOnlyReplicaLosesNoUnconfirmedPublishAndSparesOtherVhosts(t *
 		t.Run(name, func(t *testing.T) {
 			Run(t, 1, func(w *World) {
 				only, other := startWithOnlyReplica(w, 30)
-				bystander := other.openClient("")
+				bystander := only.Site.without(only, other)[0].openClient("")
 				other.wantNoLossBy("single", func() { stop(only, other) })
 				if bystander.conn.IsClosed() {
 					w.Errorf("the client of a replicated vhost was closed")
@@ -168,12 +184,15 @@ func TestAStopThatEndsOneFragmentRefusesNoClientOfTheOthers(t *testing.T) {
 		vhost := addVhost(w, "split", placementRule{Groups: fragments, Replicas: 1}, api.NewVhost{Fragments: &fragments})
 		only := w.Sites[0].Nodes[awaitGroup(w, vhost.Group).Leader-1]
 		other := w.Sites[0].without(only)[0]
-		slow, err := amqp.DialConfig(only.AMQPURL(), amqp.Config{Dial: func(network, address string) (net.Conn, error) {
+		lagging := amqp.Config{Dial: func(network, address string) (net.Conn, error) {
 			conn, err := w.Clients.DialContext(context.Background(), network, address)
 			return laggingConn{conn, time.Second}, err
-		}})
-		w.Must("open a connection whose late close prolongs the stop", err)
-		defer hangUp(slow)
+		}}
+		for range 2 * fragments { // their late answers to the close prolong the stop
+			slow, err := amqp.DialConfig(other.AMQPURL()+"split", lagging)
+			w.Must("connect", err)
+			w.Cleanup(func() { hangUp(slow) })
+		}
 		defer only.beginStop()()
 		time.Sleep(500 * time.Millisecond)
 		for range 4 * fragments {
@@ -182,11 +201,25 @@ func TestAStopThatEndsOneFragmentRefusesNoClientOfTheOthers(t *testing.T) {
 	})
 }
 
+func TestAStopDuringWhichAVoterReturnsClosesNoClient(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		s := startSiteOfGroups(w, 3, 1)
+		s.Nodes[2].Stop()
+		client := s.Nodes[0].openClient("")
+		s.Nodes[1].holdJob("")
+		awaitStop := s.Nodes[1].beginStop()
+		time.Sleep(time.Second)
+		s.Nodes[2].Start()
+		awaitStop()
+		client.store("jobs", "another job")
+	})
+}
+
 func TestAStopThatMeetsABrieflySilentVoterClosesNoClient(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		s := startSiteOfGroups(w, 3, 1)
 		client := s.Nodes[0].openClient("")
-		s.Nodes[1].holdJob("")
+		client.declare("classic", "jobs")
 		reconnect := partition(w, []string{s.Nodes[2].Name}, peersOf(s.Nodes[2]))
 		awaitStop := s.Nodes[1].beginStop()
 		time.Sleep(2600 * time.Millisecond)
