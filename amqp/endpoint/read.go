@@ -32,6 +32,7 @@ func (c *Conn) read() error {
 		n, err := in.receive()
 		if timeout == 0 {
 			c.noteLateRead()
+			c.noteInterruption(err)
 		}
 		c.status.owed = 0
 		c.received.Add(uint64(n))
@@ -116,6 +117,7 @@ func (c *Conn) burst() {
 func (c *Conn) flowChanged() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.flowIsNew = true
 	c.interrupt()
 }
 
@@ -162,9 +164,9 @@ func (c *Conn) takeCalls() []func() {
 }
 
 // setReadDeadline sets the deadline of the next read: the handshake's, else the pacing timeout if
-// there is one, else two heartbeats from now. So time in which the broker did not read does not
-// count against the client. If another goroutine has work for the reader, it returns true and sets
-// no deadline.
+// there is one, else the rest of an interrupted read's, else two heartbeats from now. So time in which
+// the broker did not read does not count against the client. If another goroutine has work for the
+// reader, it returns true and sets no deadline.
 func (c *Conn) setReadDeadline(timeout time.Duration) (called bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -172,12 +174,20 @@ func (c *Conn) setReadDeadline(timeout time.Duration) (called bool) {
 		c.calls = false
 		return true
 	}
+	left := c.quiet.left
+	if c.flowIsNew { // a publisher that was blocked needs time to notice
+		left = 0
+	}
+	c.quiet.left = 0
+	c.flowIsNew = false
 	var until time.Time
 	switch d := time.Duration(c.silence.Load()); {
 	case !c.attached && !c.Ending():
 		until = c.due
 	case timeout > 0:
 		until = time.Now().Add(timeout)
+	case left > 0:
+		until = time.Now().Add(left)
 	case c.quiet.recheck > 0:
 		until = time.Now().Add(c.quiet.recheck)
 	case d > 0:

@@ -20,6 +20,7 @@ const (
 // silenceCheck is the state of the timeout since the client's last input. It belongs to the reading goroutine.
 type silenceCheck struct {
 	recheck time.Duration       // replaces two heartbeats as the next read's timeout; 0 if it does not
+	left    time.Duration       // of the timeout of a read that was interrupted; 0 if it was not
 	barrier <-chan session.Jobs // closed once the client's commands have their answers; nil until it is needed
 	stalled bool                // a stall has already been excused
 }
@@ -47,6 +48,14 @@ func (c *Conn) mayBeHungConsumer() bool {
 func (c *Conn) noteLateRead() {
 	if !c.readUntil.IsZero() && time.Since(c.readUntil) > lateWake {
 		c.stalledAt = time.Now()
+	}
+}
+
+// noteInterruption lets the next read continue the timeout of one that another goroutine has interrupted. Otherwise
+// deliveries that wake the reader would keep a dead client connected, and be lost to it.
+func (c *Conn) noteInterruption(err error) {
+	if err != nil && c.attached && !c.readUntil.IsZero() && c.interrupted(err) {
+		c.quiet.left = max(time.Until(c.readUntil), time.Nanosecond)
 	}
 }
 

@@ -346,6 +346,10 @@ func (w *world) compare(direct, protected *actor) {
 	}
 }
 
+func TestDeliveriesKeepNoFrozenApplicationConnected(t *testing.T) {
+	compareUnder(t, fault{party: "application", manner: "silent", lasts: 500 * time.Second})
+}
+
 func TestAnotherDeploymentFreesNoInputOfAClosedConnection(t *testing.T) {
 	compareUnder(t, fault{"dns", "stranger", 2 * time.Second, time.Minute}, fault{"site", "stranger", 5 * time.Second, 8 * time.Second})
 }
