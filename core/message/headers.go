@@ -34,14 +34,20 @@ func CutHeaders(props, scratch []byte, take func(key, value []byte) bool) []byte
 }
 
 // Header returns a header's encoded value (see Value) as a slice of props, or nil if it is absent.
-// props must have passed CheckProperties.
+// The search ends at a malformed header, because a panic in the state machine would stop every replica.
 func Header(props []byte, name string) []byte {
 	_, table := headersAt(props)
 	for len(table) > 0 {
 		end := 1 + int(table[0])
+		if end > len(table) {
+			return nil
+		}
 		key, rest := table[1:end], table[end:]
 		n, ok := valueBytes(rest)
-		if !ok || string(key) == name {
+		if !ok {
+			return nil
+		}
+		if string(key) == name {
 			return rest[:n]
 		}
 		table = rest[n:]

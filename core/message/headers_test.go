@@ -64,6 +64,9 @@ func TestAddHeaderComesLast(t *testing.T) {
 func FuzzCutHeaders(f *testing.F) {
 	f.Add(propertiesOf(Table{{Key: "a", Value: "b"}, {Key: "c", Value: Table{}}}), byte(1))
 	f.Fuzz(func(t *testing.T, props []byte, pick byte) {
+		if value := Header(props, "a"); value != nil { // the state machine reads headers that it has not checked
+			Value(value)
+		}
 		if CheckProperties(props) != nil {
 			return
 		}
