@@ -117,6 +117,8 @@ type Options struct {
 	Image    func(dir string) error
 	ImageDir string
 	Fenced   func() bool
+	// ImageKeepsSpace reports whether an image has files that the state machines have deleted. It may be nil.
+	ImageKeepsSpace func(dir string) bool
 	// OneOfSeveral reports whether this cluster is one of several standbys. It then keeps an image that is at least
 	// ImageInterval old, to be rewound if another standby is promoted. It may be nil.
 	OneOfSeveral func() bool

@@ -66,7 +66,8 @@ type images struct {
 	// while a segment was still needed may refer to it; a later one does not.
 	spentAt map[uint64]spentSegment
 	tried   time.Duration
-	written uint64 // bytes that the log had written when the latest image was made
+	checked time.Duration // when Options.ImageKeepsSpace was last asked
+	written uint64        // bytes that the log had written when the latest image was made
 }
 
 type spentSegment struct {
@@ -182,6 +183,7 @@ type following struct {
 	followed bool              // there is a standby that the log is kept for
 	fenced   bool
 	pressed  bool   // the volume is too full
+	wasteful bool   // the only image has files that the store has deleted
 	written  uint64 // bytes that the log has written
 }
 
@@ -200,7 +202,7 @@ func (x *images) plan(f following) (drop int, more bool) {
 		return drop, n < imagesMax
 	}
 	only := &x.list[drop]
-	return drop, only.reached(f.at) && (f.written != x.written || x.keepsSpent(only))
+	return drop, only.reached(f.at) && (f.written != x.written || f.wasteful || x.keepsSpent(only))
 }
 
 // keepsSpent reports whether an image keeps a segment that a new image would not need. An idle node
@@ -232,6 +234,10 @@ func (k *keeper) image(ctx context.Context, written uint64) {
 		if !early { // the other standbys' positions are unknown, so assume that they have reached the images by now
 			f.at = n.applied()
 		}
+	}
+	if len(x.list) == 1 && !early && n.opts.ImageKeepsSpace != nil && n.mono()-x.checked >= n.opts.ImageInterval {
+		x.checked = n.mono()
+		f.wasteful = n.opts.ImageKeepsSpace(x.path(x.list[0].Number))
 	}
 	drop, more := x.plan(f)
 	k.dropImages(drop)

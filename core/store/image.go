@@ -4,7 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -18,6 +19,21 @@ func (d *DB) Image(dir string) error {
 	return nil
 }
 
+// ImageKeepsSpace reports whether the image in dir links a table that the store has deleted. Safe from any goroutine.
+func (d *DB) ImageKeepsSpace(dir string) bool {
+	names, _ := d.plainFS.List(dir) // after an error, the caller asks again later
+	return slices.ContainsFunc(names, func(name string) bool {
+		if !isLinked(name) {
+			return false
+		}
+		_, err := d.plainFS.Stat(d.plainFS.PathJoin(d.dir, name))
+		return errors.Is(err, os.ErrNotExist)
+	})
+}
+
+// isLinked reports whether a file never changes, so that an image has a hard link to it.
+func isLinked(name string) bool { return isTable(name) || strings.HasSuffix(name, ".blob") }
+
 // CopyImage copies a store that no process has open. Tables never change, so they are hard-linked.
 func CopyImage(fs vfs.FS, from, to string) error {
 	names, err := fs.List(from)
@@ -30,13 +46,10 @@ func CopyImage(fs vfs.FS, from, to string) error {
 		}
 		a := fs.PathJoin(from, name)
 		b := fs.PathJoin(to, name)
-		switch filepath.Ext(name) {
-		case ".sst", ".blob":
+		if isLinked(name) {
 			err = vfs.LinkOrCopy(fs, a, b)
-		default:
-			if name != "LOCK" {
-				err = vfs.Copy(fs, a, b)
-			}
+		} else if name != "LOCK" {
+			err = vfs.Copy(fs, a, b)
 		}
 	}
 	if err != nil {

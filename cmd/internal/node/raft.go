@@ -70,7 +70,8 @@ func (n *Node) startRaft(listen string) error {
 		Detours:      func() bool { return feature.RelayedPeers.In(n.mover.Level()) },
 		Memory:       func(group uint64) bool { return n.mover.Class(group) == placement.Memory },
 
-		Image: n.store.Image, ImageDir: n.dir.Path(datadir.ImagesDir), Fenced: n.site.Superseded, OneOfSeveral: n.site.OneOfSeveral,
+		Image: n.store.Image, ImageDir: n.dir.Path(datadir.ImagesDir), ImageKeepsSpace: n.store.ImageKeepsSpace,
+		Fenced: n.site.Superseded, OneOfSeveral: n.site.OneOfSeveral,
 		History:            historyOptions(n),
 		PeerConnectionsMax: n.shares.Peers,
 		HoldSilence:        n.cfg.LinkHold(), HoldDiskPercent: n.cfg.LinkHoldDiskPercent,

@@ -26,6 +26,7 @@ var quickLimitCases = []string{
 	"three.large.follower.move",
 	"one.fanout.dead-letter",
 	"one.plain.backup.standby",
+	"pair.priority.dead-letter",
 }
 
 // allLimitCases returns each activity with each kind, and each ordered pair of activities, in each
