@@ -143,6 +143,11 @@ func (r storedRows) movedOrLogged(c ref) ([]byte, error) {
 // batchBytes is the size at which bulk writes are handed to Pebble.
 const batchBytes = 1 << 20
 
+// keyReserveBytes is about the space that Pebble reserves in a memtable for each key of a batch. A batch that
+// needs half of a memtable stays beside it, and allocates a new one. Batches of small messages would then take
+// several times the memory that the throttle counts.
+const keyReserveBytes = 200
+
 // bulk splits a large write into batches of bounded size.
 type bulk struct {
 	db *DB
@@ -155,7 +160,7 @@ func (w *bulk) set(key, value []byte) error {
 }
 
 func (w *bulk) commitIfFull() error {
-	if w.b.Len() < batchBytes {
+	if w.b.Len() < batchBytes && uint64(w.b.Count())*keyReserveBytes < w.db.o.MemTableBytes/4 {
 		return nil
 	}
 	return w.commit()
