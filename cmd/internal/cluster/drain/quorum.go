@@ -58,7 +58,10 @@ func (s *Service) beginOtherStop(q stopNotice) *otherStop {
 	jobs, allowClose := context.WithCancel(ctx)
 	x := &otherStop{until: until, end: end, allowClose: allowClose}
 	s.otherStops[q.ID] = x
-	context.AfterFunc(ctx, func() { s.locked(func() { delete(s.otherStops, q.ID) }) })
+	context.AfterFunc(ctx, func() {
+		defer panics.Recover(s.o.Logger, panics.Task, nil)
+		s.locked(func() { delete(s.otherStops, q.ID) })
+	})
 	go func() {
 		defer panics.Recover(s.o.Logger, panics.Task, nil)
 		defer s.locked(func() { x.progress = stopProgress{JobsDone: true, Closed: true} })
