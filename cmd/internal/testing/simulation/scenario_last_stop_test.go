@@ -144,12 +144,6 @@ func TestTheStopOfAnOnlyReplicaLosesNoUnconfirmedPublishAndSparesOtherVhosts(t *
 			defer only.beginStop()()
 			other.Start()
 		},
-		"while the publisher's node is briefly silent": func(only, other *Node) {
-			reconnect := partition(other.world, []string{other.Name}, peersOf(other))
-			defer only.beginStop()()
-			time.Sleep(2500 * time.Millisecond)
-			reconnect()
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			Run(t, 1, func(w *World) {
@@ -162,6 +156,19 @@ func TestTheStopOfAnOnlyReplicaLosesNoUnconfirmedPublishAndSparesOtherVhosts(t *
 			})
 		})
 	}
+}
+
+// The partition can cost other vhosts an election, so this test has no bystander.
+func TestAStopThatEndsAQuorumWaitsForABrieflySilentNode(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		only, other := startWithOnlyReplica(w, 30)
+		other.wantNoLossBy("single", func() {
+			reconnect := partition(w, []string{other.Name}, peersOf(other))
+			defer only.beginStop()()
+			time.Sleep(2500 * time.Millisecond)
+			reconnect()
+		})
+	})
 }
 
 func TestAStopThatEndsAQuorumLetsAJobPublishThroughAnotherNode(t *testing.T) {
