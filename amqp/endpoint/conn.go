@@ -162,15 +162,14 @@ type Conn struct {
 	waits   sync.WaitGroup // goroutines started by Await
 	called  chan struct{}  // wakes the reader while it is not reading; capacity 1
 
-	mu        sync.Mutex
-	calls     bool     // the read was interrupted because the reader has work
-	flowIsNew bool     // Options.Flow has changed since the last read began
-	toCall    []func() // functions for the reading goroutine to run
-	session   Session
-	vhost     string // set before the attach
-	left      bool   // the reader has stopped
-	broken    error  // the error that stopped the writer
-	info      Info
+	mu      sync.Mutex
+	calls   bool     // the read was interrupted because the reader has work
+	toCall  []func() // functions for the reading goroutine to run
+	session Session
+	vhost   string // set before the attach
+	left    bool   // the reader has stopped
+	broken  error  // the error that stopped the writer
+	info    Info
 
 	refusal      *session.Error     // the reason of a close that came before the session
 	cancelAttach context.CancelFunc // set while Attach waits for the session

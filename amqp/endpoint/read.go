@@ -117,7 +117,6 @@ func (c *Conn) burst() {
 func (c *Conn) flowChanged() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.flowIsNew = true
 	c.interrupt()
 }
 
@@ -144,8 +143,12 @@ func (c *Conn) interrupted(err error) bool {
 
 // answerCalls does the work for which the reader was interrupted.
 func (c *Conn) answerCalls() {
+	withheld := c.withholds()
 	c.protocol.Receiver.FlowChanged()
 	c.makeCalls()
+	if withheld && !c.withholds() {
+		c.quiet.noteRelease()
+	}
 }
 
 // makeCalls runs the functions that Conn.Call has scheduled on the reading goroutine.
@@ -175,11 +178,7 @@ func (c *Conn) setReadDeadline(timeout time.Duration) (called bool) {
 		return true
 	}
 	left := c.quiet.left
-	if c.flowIsNew { // a publisher that was blocked needs time to notice
-		left = 0
-	}
 	c.quiet.left = 0
-	c.flowIsNew = false
 	var until time.Time
 	switch d := time.Duration(c.silence.Load()); {
 	case !c.attached && !c.Ending():

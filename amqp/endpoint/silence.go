@@ -19,10 +19,19 @@ const (
 
 // silenceCheck is the state of the timeout since the client's last input. It belongs to the reading goroutine.
 type silenceCheck struct {
-	recheck time.Duration       // replaces two heartbeats as the next read's timeout; 0 if it does not
-	left    time.Duration       // of the timeout of a read that was interrupted; 0 if it was not
-	barrier <-chan session.Jobs // closed once the client's commands have their answers; nil until it is needed
-	stalled bool                // a stall has already been excused
+	recheck  time.Duration       // replaces two heartbeats as the next read's timeout; 0 if it does not
+	left     time.Duration       // of the timeout of a read that was interrupted; 0 if it was not
+	barrier  <-chan session.Jobs // closed once the client's commands have their answers; nil until it is needed
+	stalled  bool                // a stall has already been excused
+	released bool                // the end of a block has already restarted the timeout
+}
+
+// noteRelease restarts the timeout, because a publisher that was blocked needs time to notice. It does so only once
+// in a silence. Otherwise a flapping alarm would keep a dead client connected, and its deliveries would be lost.
+func (check *silenceCheck) noteRelease() {
+	if !check.released {
+		*check = silenceCheck{released: true}
+	}
 }
 
 // withholds reports whether the node holds the client's input back.

@@ -344,20 +344,48 @@ func TestMQTTPublishesBeforeADisconnectOutlastAnAlarm(t *testing.T) {
 	})
 }
 
+// dialConsumerWithSendingLink connects an AMQP 1.0 client that an alarm blocks, although it publishes nothing.
+func (s *site) dialConsumerWithSendingLink(address string) *tap {
+	c := &tap{Conn: s.connect(address)}
+	conn, err := amqp10.NewConn(s.Context(), c, &amqp10.ConnOptions{SASLType: amqp10.SASLTypePlain("guest", "guest")})
+	s.must(err)
+	session, err := conn.NewSession(s.Context(), nil)
+	s.must(err)
+	_, err = session.NewSender(s.Context(), "/queues/q", nil)
+	s.must(err)
+	_, err = session.NewReceiver(s.Context(), "/queues/q", nil)
+	s.must(err)
+	return c
+}
+
 func TestAHungConsumerWithASendingLinkIsDroppedDuringAnAlarm(t *testing.T) {
 	onBothPaths(t, "AMQP 1.0", true, func(s *site, address string) {
 		s.bystander().declare("q")
-		c := &tap{Conn: s.connect(address)}
-		conn, err := amqp10.NewConn(s.Context(), c, &amqp10.ConnOptions{SASLType: amqp10.SASLTypePlain("guest", "guest")})
-		s.must(err)
-		session, err := conn.NewSession(s.Context(), nil)
-		s.must(err)
-		_, err = session.NewSender(s.Context(), "/queues/q", nil)
-		s.must(err)
-		_, err = session.NewReceiver(s.Context(), "/queues/q", nil)
-		s.must(err)
+		c := s.dialConsumerWithSendingLink(address)
 		s.setAlarm(true)
 		c.mute.Store(true)
 		s.wantEnded(c, 4*heartbeat, true)
 	})
+}
+
+func TestAFlappingAlarmKeepsNoSilentClientConnected(t *testing.T) {
+	clients := map[string]func(*site, string) *tap{"a consumer with a sending link": (*site).dialConsumerWithSendingLink}
+	for protocol, connect := range oneWayClients {
+		clients[protocol] = func(s *site, address string) *tap {
+			c, _ := connect(s, address)
+			return c
+		}
+	}
+	for name, connect := range clients {
+		onBothPaths(t, name, name == "MQTT" || name == "STOMP", func(s *site, address string) {
+			s.bystander().declare("q")
+			c := connect(s, address)
+			c.mute.Store(true)
+			for i := range 20 {
+				s.setAlarm(i%2 == 0)
+				time.Sleep(heartbeat / 2)
+			}
+			s.wantEnded(c, 0, true)
+		})
+	}
 }
