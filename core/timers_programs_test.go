@@ -3,7 +3,6 @@ package core_test
 import (
 	"fmt"
 	"math/rand/v2"
-	"slices"
 
 	"github.com/understudy-mq/understudy/core/coretest"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -23,7 +22,6 @@ type timedProgram struct {
 	hasty   bool // it sends its last command on time, even during a stall
 	unbinds bool // that command takes the route of its messages away
 	prompt  bool // it needs a broker that catches up within seconds
-	trims   bool // it polls a drop-head queue, which keeps its limit during an alarm
 }
 
 // timedStep is a command, or else a time in which the client does something else.
@@ -211,9 +209,7 @@ var timedPrograms = map[string]func(*timedProgram){
 		}
 	},
 	"polled queue with a limit": func(p *timedProgram) {
-		limit := p.lengthLimit()
-		p.trims = slices.Contains(limit, "drop-head")
-		queue := p.queue(".limited", limit...)
+		queue := p.queue(".limited", p.lengthLimit()...)
 		p.spaced(oneOf(p.random, queue, p.stage(".between", queue, "x-message-ttl", int32(5000))), 8)
 		for range 30 {
 			p.sleep(2000)

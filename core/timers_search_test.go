@@ -36,9 +36,6 @@ func TestDelaysOfTheBrokerChangeOnlyWhenAMessageArrives(t *testing.T) {
 			late.pass(r.Int64N(9000))
 			name := oneOf(r, slices.Sorted(maps.Keys(timedFaults))...)
 			millis := oneOf(r, int64(7000), 25_000, 700_000)
-			if name == "alarm" && len(faults) > 0 && slices.ContainsFunc(late.clients, func(c *timedClient) bool { return c.trims }) {
-				continue // the burst after the earlier fault may overflow that queue, as the manual says
-			}
 			faults = append(faults, fmt.Sprint(name, " of ", millis, " ms"))
 			timedFaults[name](late, millis)
 		}

@@ -117,8 +117,6 @@ func (m *Machine) excusesArrivals(q *queue, late bool) bool {
 		return late || v.inBurst() || v.WaitingClients > 0
 	case q.trims && q.set.maxLength == 1 && q.Turns == 0: // a reader of the last value must not get an older one
 		return false
-	case q.trims && v.Alarmed && !q.set.deadLetters: // its drops may end the alarm
-		return false
 	}
 	return late || v.inBurst()
 }

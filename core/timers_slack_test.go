@@ -34,6 +34,19 @@ func TestSlackKeepsNoBacklogInAnAlarm(t *testing.T) {
 	}
 }
 
+func TestAnAlarmLimitsTheSlackOfAQueueWithoutConsumers(t *testing.T) {
+	x := newLimitedTenant(t, 10, "drop-head")
+	x.delayJobs(5000)
+	x.setAlarms(2)
+	x.wait(12_000)
+	for _, want := range []int{1010, 10} {
+		x.live(200_000)
+		if n := x.ready("q0"); n != want {
+			t.Errorf("the queue has %d messages, want %d", n, want)
+		}
+	}
+}
+
 func TestALimitDropsNothingWhileTheBrokerKeepsTheConsumerAway(t *testing.T) {
 	for name, event := range map[string]func(*tenant, func(entry.Addressed)){
 		"drain": func(x *tenant, consumer func(entry.Addressed)) {
