@@ -58,7 +58,7 @@ type Service struct {
 func New(o Options) *Service {
 	s := &Service{o: o, shares: map[string]*share{}, otherStops: map[string]*otherStop{}}
 	stepMethod.Serve(o.Groups.Peers(), s.takeStep)
-	noticeMethod.Serve(o.Groups.Peers(), s.takeNotice)
+	noticeMethod.ServeFrom(o.Groups.Peers(), s.takeNotice)
 	stoppingMethod.Serve(o.Groups.Peers(), func(peer.None) bool { return s.stopping.Load() })
 	return s
 }

@@ -27,6 +27,7 @@ const (
 
 // otherStop is this node's part in another node's stop. Service.mu guards progress and refused.
 type otherStop struct {
+	node       uint64    // the stopping node
 	until      time.Time // the stopping node waits no longer
 	end        context.CancelFunc
 	allowClose context.CancelFunc
@@ -34,29 +35,41 @@ type otherStop struct {
 	refused    []uint64 // the groups that admit no client
 }
 
-func (s *Service) takeNotice(q stopNotice) stopProgress {
+func (s *Service) takeNotice(from uint64, q stopNotice) (stopProgress, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stopped {
-		return stopProgress{JobsDone: true, Closed: true}
+		return stopProgress{JobsDone: true, Closed: true}, nil
 	}
 	x := s.otherStops[q.ID]
 	if x == nil {
-		x = s.beginOtherStop(q)
+		x = s.beginOtherStop(from, q)
 	}
 	if q.Close {
 		x.allowClose()
 	}
-	return x.progress
+	return x.progress, nil
+}
+
+// hasAnnouncedStop reports whether a node has lately sent the notice of its stop.
+func (s *Service) hasAnnouncedStop(node uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, x := range s.otherStops {
+		if x.node == node {
+			return true
+		}
+	}
+	return false
 }
 
 // beginOtherStop starts this node's part in a stop, which needs no further notice to finish. s.mu is held.
-func (s *Service) beginOtherStop(q stopNotice) *otherStop {
+func (s *Service) beginOtherStop(node uint64, q stopNotice) *otherStop {
 	// The refusal must outlast the stopping node, or a client that reconnects loses its publishes.
 	until := time.Now().Add(time.Duration(q.StopMillis) * time.Millisecond)
 	ctx, end := context.WithDeadline(context.Background(), until.Add(leaseTime))
 	jobs, allowClose := context.WithCancel(ctx)
-	x := &otherStop{until: until, end: end, allowClose: allowClose}
+	x := &otherStop{node: node, until: until, end: end, allowClose: allowClose}
 	s.otherStops[q.ID] = x
 	context.AfterFunc(ctx, func() {
 		defer panics.Recover(s.o.Logger, panics.Task, nil)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -76,15 +77,17 @@ func (s *Service) awaitOtherNodes(ctx context.Context) {
 	notice := stopNotice{ID: fmt.Sprintf("%d/%d", self, until.UnixNano())}
 	finished := map[uint64]bool{self: true}
 	unfinished := func() []uint64 { // a node may start, or be declared down, meanwhile
-		nodes, _ := s.registeredNodes()
+		nodes, known := s.registeredNodes()
+		if !known {
+			nodes = s.o.Groups.Members()
+		}
 		return slices.DeleteFunc(nodes, func(node uint64) bool { return finished[node] })
 	}
 	for waiting := unfinished(); len(waiting) > 0; {
 		notice.StopMillis = time.Until(until).Milliseconds()
 		progress, failed := noticeMethod.CallAll(ctx, s.o.Groups.Peers(), waiting, notice)
 		for _, node := range waiting {
-			silent := errors.Is(failed[node], context.DeadlineExceeded) // it may only have stalled, and still have clients
-			finished[node] = progress[node].Closed || (failed[node] != nil && !silent)
+			finished[node] = progress[node].Closed || !s.mayStillAnswer(node, failed[node])
 		}
 		waiting = unfinished()
 		notice.Close = !slices.ContainsFunc(waiting, func(node uint64) bool { return !progress[node].JobsDone })
@@ -94,4 +97,16 @@ func (s *Service) awaitOtherNodes(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// mayStillAnswer reports whether a stop waits for a node after a notice to it has ended with err. A node that has stalled
+// or disconnected keeps its clients until it is declared down, and would lose their publishes if it returned untold.
+func (s *Service) mayStillAnswer(node uint64, err error) bool {
+	switch {
+	case err == nil || errors.Is(err, context.DeadlineExceeded):
+		return true
+	case errors.Is(err, peer.ErrUnknownMethod) || s.hasAnnouncedStop(node):
+		return false
+	}
+	return s.o.Groups.Registered(groups.System) // without a quorum, nothing would declare a dead node down
 }

@@ -4,9 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http"
 	"slices"
-	"strconv"
-	"sync"
 	"testing"
 	"time"
 
@@ -14,52 +13,6 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
-
-// publishUnconfirmed publishes numbers to the queue "events" without confirms, and reconnects at once. The result
-// stops that, and returns the numbers that were sent before the publisher saw a close.
-func (n *Node) publishUnconfirmed(vhost string) (stop func() (sent []string)) {
-	const interval = 5 * time.Millisecond
-	var sent []string
-	stopped, done := make(chan struct{}), make(chan struct{})
-	goesOn := func() bool {
-		select {
-		case <-stopped:
-			return false
-		case <-time.After(interval):
-			return true
-		}
-	}
-	go func() {
-		defer close(done)
-		for goesOn() {
-			conn, err := n.dialAMQP(vhost, nil)
-			if err != nil {
-				continue
-			}
-			for ch, err := conn.Channel(); err == nil && goesOn(); {
-				body := strconv.Itoa(len(sent))
-				if err = ch.Publish("", "events", false, false, amqp.Publishing{Body: []byte(body)}); err == nil {
-					sent = append(sent, body)
-				}
-			}
-			_ = conn.Close()
-		}
-	}()
-	return func() []string {
-		close(stopped)
-		<-done
-		return sent
-	}
-}
-
-// stopTogether stops nodes concurrently.
-func stopTogether(nodes ...*Node) {
-	var all sync.WaitGroup
-	for _, n := range nodes {
-		all.Go(n.Stop)
-	}
-	all.Wait()
-}
 
 func TestAStopThatEndsAQuorumLosesNoUnconfirmedPublish(t *testing.T) {
 	// The client is at the node "kept". first and second are the other two nodes.
@@ -70,12 +23,12 @@ func TestAStopThatEndsAQuorumLosesNoUnconfirmedPublish(t *testing.T) {
 		},
 		"with a kill during the wait for a job": func(_, first, second *Node) {
 			second.holdJob("")
-			defer second.beginStop()()
+			defer beginStop(second)()
 			time.Sleep(time.Second)
 			first.Kill()
 		},
-		"together":          func(_, first, second *Node) { stopTogether(first, second) },
-		"the whole cluster": func(kept, first, second *Node) { stopTogether(kept, first, second) },
+		"together":          func(_, first, second *Node) { beginStop(first, second)() },
+		"the whole cluster": func(kept, first, second *Node) { beginStop(kept, first, second)() },
 	} {
 		for kept := range 3 {
 			t.Run(fmt.Sprint(name, "/", kept), func(t *testing.T) {
@@ -102,6 +55,58 @@ func TestAStopThatFollowsAFailureLosesNoUnconfirmedPublish(t *testing.T) {
 	}
 }
 
+func TestAStopThatEndsAQuorumLosesNoUnconfirmedPublishWhateverElseHappens(t *testing.T) {
+	// Each case prepares the stop of the last node, while the client is at the node "kept".
+	runCases(t, map[string]func(kept, first *Node) (end func()){
+		"an alarm": func(kept, first *Node) func() {
+			first.Stop()
+			kept.shortage.Store(&shortage{resource: "memory", until: kept.world.elapsed() + 3*noticeTime})
+			time.Sleep(noticeTime)
+			return nothing
+		},
+		"a move": func(kept, first *Node) func() {
+			kept.mustSubmit(http.MethodPost, defaultMovePath, toSecondGroup)
+			first.Stop()
+			return nothing
+		},
+		"a voter with a full disk": func(_, first *Node) func() { // it still answers, so the client waits for room
+			makeRoom := first.fillDisk()
+			first.awaitText("/api/problems", api.ProblemReadOnly)
+			return makeRoom
+		},
+	}, func(w *World, prepare func(kept, first *Node) func()) {
+		s := startSiteOfGroups(w, 3, 2)
+		last := s.awaitLeaderOf(1)
+		others := s.without(last)
+		others[0].wantNoLossBy("", func() {
+			end := prepare(others[0], others[1])
+			last.Stop()
+			time.Sleep(2 * noticeTime)
+			end()
+		})
+	})
+}
+
+func TestAStopThatEndsAQuorumLosesNoPresettledMessage(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		only, other := startWithOnlyReplica(w, 30)
+		other.wantNoLossOf((*Node).openPresettled, "single", only.Stop)
+	})
+}
+
+func TestAStopThatEndsAQuorumLeavesTheUnconfirmedPublishesToTheStandby(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		p := startWitnessedSites(w, 3)
+		kept := p.primary.Nodes[0]
+		stopPublisher := kept.publishUnconfirmed((*Node).openUnconfirmed, "")
+		time.Sleep(time.Second)
+		p.primary.Nodes[1].Stop()
+		p.primary.Nodes[2].Stop()
+		p.awaitFailover(time.Minute)
+		p.standby.contact().wantEvents("", stopPublisher())
+	})
+}
+
 // startWithOnlyReplica starts three nodes with the unreplicated vhost "single". It returns that vhost's node and another.
 func startWithOnlyReplica(w *World, drainSeconds float64) (only, other *Node) {
 	s := w.AddSite("a", 3)
@@ -123,13 +128,6 @@ func (n *Node) holdJob(vhost string) amqp.Delivery {
 	return nextFrom(n.world, "the job", c.subscribe("jobs", false))
 }
 
-// beginStop starts the node's stop. The result waits for its end.
-func (n *Node) beginStop() (wait func()) {
-	var stopping sync.WaitGroup
-	stopping.Go(n.Stop)
-	return stopping.Wait
-}
-
 func TestTheStopOfAnOnlyReplicaLosesNoUnconfirmedPublishAndSparesOtherVhosts(t *testing.T) {
 	for name, stop := range map[string]func(only, other *Node){
 		"at once": func(only, _ *Node) { only.Stop() },
@@ -141,7 +139,7 @@ func TestTheStopOfAnOnlyReplicaLosesNoUnconfirmedPublishAndSparesOtherVhosts(t *
 			only.holdJob("single")
 			other.Stop()
 			time.Sleep(noticeTime)
-			defer only.beginStop()()
+			defer beginStop(only)()
 			other.Start()
 		},
 	} {
@@ -164,10 +162,35 @@ func TestAStopThatEndsAQuorumWaitsForABrieflySilentNode(t *testing.T) {
 		only, other := startWithOnlyReplica(w, 30)
 		other.wantNoLossBy("single", func() {
 			reconnect := partition(w, []string{other.Name}, peersOf(other))
-			defer only.beginStop()()
+			defer beginStop(only)()
 			time.Sleep(2500 * time.Millisecond)
 			reconnect()
 		})
+	})
+}
+
+func TestAStopThatEndsAQuorumWaitsForANodeThatReconnects(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		only, other := startWithOnlyReplica(w, 30)
+		other.wantNoLossBy("single", func() {
+			reconnect := partition(w, []string{other.Name}, []string{only.Name})
+			w.Network.Reset(other.Name, only.Name)
+			defer beginStop(only)()
+			time.Sleep(500 * time.Millisecond)
+			reconnect()
+		})
+	})
+}
+
+func TestAStopDoesNotWaitForANodeThatHasJustStopped(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		for _, n := range startSiteOfGroups(w, 3, 1).Nodes[:2] {
+			began := time.Now()
+			n.Stop()
+			if took := time.Since(began); took > 2*time.Second {
+				w.Errorf("the stop of %s took %v", n.Name, took)
+			}
+		}
 	})
 }
 
@@ -177,7 +200,7 @@ func TestAStopThatEndsAQuorumLetsAJobPublishThroughAnotherNode(t *testing.T) {
 		results := other.openClient("single")
 		results.declare("classic", "results")
 		job := only.holdJob("single")
-		defer only.beginStop()()
+		defer beginStop(only)()
 		time.Sleep(2 * time.Second)
 		results.store("results", "the result")
 		w.Must("acknowledge the job", job.Ack(false))
@@ -200,7 +223,7 @@ func TestAStopThatEndsOneFragmentRefusesNoClientOfTheOthers(t *testing.T) {
 			w.Must("connect", err)
 			w.Cleanup(func() { hangUp(slow) })
 		}
-		defer only.beginStop()()
+		defer beginStop(only)()
 		time.Sleep(500 * time.Millisecond)
 		for range 4 * fragments {
 			other.openClient("split")
@@ -214,7 +237,7 @@ func TestAStopDuringWhichAVoterReturnsClosesNoClient(t *testing.T) {
 		s.Nodes[2].Stop()
 		client := s.Nodes[0].openClient("")
 		s.Nodes[1].holdJob("")
-		awaitStop := s.Nodes[1].beginStop()
+		awaitStop := beginStop(s.Nodes[1])
 		time.Sleep(time.Second)
 		s.Nodes[2].Start()
 		awaitStop()
@@ -228,35 +251,12 @@ func TestAStopThatMeetsABrieflySilentVoterClosesNoClient(t *testing.T) {
 		client := s.Nodes[0].openClient("")
 		client.declare("classic", "jobs")
 		reconnect := partition(w, []string{s.Nodes[2].Name}, peersOf(s.Nodes[2]))
-		awaitStop := s.Nodes[1].beginStop()
+		awaitStop := beginStop(s.Nodes[1])
 		time.Sleep(2600 * time.Millisecond)
 		reconnect()
 		awaitStop()
 		client.store("jobs", "another job")
 	})
-}
-
-// wantNoLossBy checks that a publisher without confirms at this node loses nothing, if stop ends its vhost's quorum
-// for a long time.
-func (n *Node) wantNoLossBy(vhost string, stop func()) {
-	w := n.world
-	n.openClient(vhost).declare("classic", "events")
-	stopPublisher := n.publishUnconfirmed(vhost)
-	time.Sleep(time.Second)
-	stop()
-	time.Sleep(20 * time.Second)
-	n.Site.Start()
-	w.AwaitReady()
-	time.Sleep(noticeTime)
-	sent := stopPublisher()
-	deliveries := n.openClient(vhost).subscribe("events", true)
-	var stored []string
-	for len(stored) == 0 || stored[len(stored)-1] != sent[len(sent)-1] {
-		stored = append(stored, string(nextFrom(w, "a message", deliveries).Body))
-	}
-	if !slices.Equal(stored, sent) {
-		w.Errorf("%d messages were sent, but the queue has %d, or another order", len(sent), len(stored))
-	}
 }
 
 func TestAStopThatLeavesAQuorumClosesNoClientOfAnotherNode(t *testing.T) {
@@ -269,7 +269,7 @@ func TestAStopThatLeavesAQuorumClosesNoClientOfAnotherNode(t *testing.T) {
 		for _, n := range s.without(voter, outsider) {
 			clients = append(clients, n.openClient(""))
 		}
-		stopTogether(voter, outsider)
+		beginStop(voter, outsider)()
 		time.Sleep(noticeTime)
 		if slices.ContainsFunc(clients, func(c scriptedClient) bool { return c.conn.IsClosed() }) {
 			w.Errorf("a client was closed")
