@@ -24,6 +24,7 @@ func (c *Conn) read() error {
 		if c.subscriber.hasSuccessors() {
 			timeout = catchUpQuiet
 		}
+		c.quiet.noteBlock(c.withholds())
 		if called := c.setReadDeadline(timeout); called {
 			c.answerCalls()
 			c.burst()
@@ -143,12 +144,8 @@ func (c *Conn) interrupted(err error) bool {
 
 // answerCalls does the work for which the reader was interrupted.
 func (c *Conn) answerCalls() {
-	withheld := c.withholds()
 	c.protocol.Receiver.FlowChanged()
 	c.makeCalls()
-	if withheld && !c.withholds() {
-		c.quiet.noteRelease()
-	}
 }
 
 // makeCalls runs the functions that Conn.Call has scheduled on the reading goroutine.

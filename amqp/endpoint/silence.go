@@ -23,15 +23,17 @@ type silenceCheck struct {
 	left     time.Duration       // of the timeout of a read that was interrupted; 0 if it was not
 	barrier  <-chan session.Jobs // closed once the client's commands have their answers; nil until it is needed
 	stalled  bool                // a stall has already been excused
+	blocked  bool                // the node was holding the client's input back before the last read
 	released bool                // the end of a block has already restarted the timeout
 }
 
-// noteRelease restarts the timeout, because a publisher that was blocked needs time to notice. It does so only once
+// noteBlock restarts the timeout at the end of a block, because the publisher needs time to notice. It does so only once
 // in a silence. Otherwise a flapping alarm would keep a dead client connected, and its deliveries would be lost.
-func (check *silenceCheck) noteRelease() {
-	if !check.released {
+func (check *silenceCheck) noteBlock(blocked bool) {
+	if check.blocked && !blocked && !check.released {
 		*check = silenceCheck{released: true}
 	}
+	check.blocked = blocked
 }
 
 // withholds reports whether the node holds the client's input back.
