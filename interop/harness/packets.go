@@ -35,14 +35,24 @@ func DropPackets(t testing.TB, p Path, condition string) (stop func()) {
 	table := fmt.Sprint("ip drops", packetTables.Add(1))
 	dialed := ""
 	if len(p.Dials) > 0 {
-		dialed = fmt.Sprintf("meta skgid %d tcp dport { %s } add @ports { tcp sport };", p.Group, ports(p.Dials))
+		dialed = fmt.Sprintf("meta skgid %d tcp dport { %s } add @dialed { tcp sport . tcp dport };", p.Group, ports(p.Dials))
 	}
-	// Packets are dropped as they arrive, because TCP would learn at once of a drop on their way out.
+	// Packets are dropped as they arrive, because TCP would learn at once of a drop on their way out. A dialed connection
+	// is selected by both of its ports, because a connection to another address may have the same source port.
 	shell(t, fmt.Sprintf(`nft -f - <<END
 table %[1]s {
-	set ports { type inet_service; flags dynamic; elements = { %[2]s }; }
+	set ports { type inet_service; elements = { %[2]s }; }
+	set dialed { type inet_service . inet_service; flags dynamic; }
 	chain output { type filter hook output priority 0; %[3]s }
-	chain input { type filter hook input priority 0; tcp sport @ports %[4]s drop; tcp dport @ports %[4]s drop; }
+	chain outward { %[4]s drop; }
+	chain inward { %[4]s drop; }
+	chain input {
+		type filter hook input priority 0
+		tcp sport @ports goto outward
+		tcp sport . tcp dport @dialed goto outward
+		tcp dport @ports goto inward
+		tcp dport . tcp sport @dialed goto inward
+	}
 }
 END`, table, ports(p.Listeners), dialed, condition))
 	return func() { shell(t, "nft delete table "+table) }
