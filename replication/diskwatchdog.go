@@ -67,6 +67,11 @@ func (n *Node) beat() {
 	}
 }
 
+// blocksWrites reports whether the disk is full, or has completed no append for so many ticks.
+func (p *diskWatchdog) blocksWrites(ticks uint64) bool {
+	return p.fullTicks.Load() > 0 || p.ticks.Load() >= ticks
+}
+
 // tickDisk takes the node out of service if a majority commits entries while its own disk hangs or
 // is full. A leader steps down after one election timeout. After two, the node disconnects its
 // clients, so that they resume elsewhere. It then requests a new registration, which ends the old
@@ -83,7 +88,10 @@ func (g *Group) tickDisk() {
 	g.me.writable = g.me.writable || full == 0
 	// A read-only node cannot submit the ends of its sessions, also in a group that does not need its disk.
 	stranded := g.remote() && full > 0 && g.me.writable
-	if waited < t || (g.commit <= g.last.index && !g.rebuilding && !stranded) {
+	// A replica that lags at a change of the leader learns no commit, because its refusal of the first append waits for
+	// the disk. Without offeredCommit, its node would keep the deliveries of its sessions until the disk recovers.
+	leftBehind := max(g.commit, g.offeredCommit) > g.last.index
+	if waited < t || (!leftBehind && !g.rebuilding && !stranded) {
 		return
 	}
 	if l := g.lead; l != nil {

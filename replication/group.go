@@ -60,6 +60,9 @@ type Group struct {
 	leader uint64 // 0 while no leader is known, and after the group has stopped
 	role   raft.StateType
 
+	// offeredCommit is the commit index in the leader's last append, even if this replica could not accept that.
+	offeredCommit uint64
+
 	ticks   uint64 // the ticks that this group has processed, in which it measures its timeouts
 	standAt uint64 // the tick at which to campaign without waiting for the election timeout, or 0
 	contact int    // ticks since a leader was last heard from; 0 on a leader
@@ -207,13 +210,18 @@ func (g *Group) Control(commands []byte) error {
 func (g *Group) sendControl(commands []byte) { g.sendForward(forward{commands: commands}) }
 
 func (g *Group) sendForward(f forward) {
-	switch g.leader {
-	case 0:
-	case g.env.self:
-		g.takeForward(g.env.self, f)
-	default:
-		g.env.network.Send(g.leader, transport.Frame{Kind: transport.Batch, Group: g.id, Payload: f.encode()})
+	if g.leader != 0 {
+		g.forwardTo(g.leader, f)
 	}
+}
+
+// forwardTo hands commands to a node, which drops them unless it is the leader.
+func (g *Group) forwardTo(node uint64, f forward) {
+	if node == g.env.self {
+		g.takeForward(node, f)
+		return
+	}
+	g.env.network.Send(node, transport.Frame{Kind: transport.Batch, Group: g.id, Payload: f.encode()})
 }
 
 // ReadEntry returns size bytes at offset in an entry's data. They come from memory, from the

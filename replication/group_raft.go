@@ -43,6 +43,9 @@ func (g *Group) receiveRaft(from uint64, m *pb.Message) {
 		}
 		g.contact = 0
 		g.clock.live = true
+		if m.GetType() == pb.MsgApp {
+			g.offeredCommit = m.GetCommit()
+		}
 		if len(m.GetEntries()) > 0 && g.savesLastSpace() {
 			return // the leader repeats the entries
 		}

@@ -90,7 +90,10 @@ func (g *Group) unregisterIfCutOff(gone uint64) {
 func (g *Group) askRegistration() {
 	hasData := !g.blank && g.members.member(g.env.self)
 	usesFeed := g.remote() && g.wanted && g.apply.feed.feeder != nil
-	if g.standby || g.leader == 0 || g.me.incarnation != 0 || (!hasData && !usesFeed) {
+	// A candidate that cannot store its vote ignores the leader of the earlier term. Unless it asks all members, its former
+	// registration stays, and its sessions keep their deliveries until the disk recovers.
+	asksAll := g.leader == 0 && g.env.diskWatchdog.blocksWrites(uint64(g.env.opts.ElectionTicks))
+	if g.standby || (g.leader == 0 && !asksAll) || g.me.incarnation != 0 || (!hasData && !usesFeed) {
 		return
 	}
 	if g.system() && g.env.readOnly() != nil { // a new registration would clear the node's disk alarm
@@ -102,7 +105,14 @@ func (g *Group) askRegistration() {
 	g.me.asked = true
 	g.me.askedAt = g.ticks
 	g.me.askedDown = g.me.down
-	g.sendControl(g.env.opts.Codec.NodeUp(g.env.self, g.me.nonce))
+	nodeUp := g.env.opts.Codec.NodeUp(g.env.self, g.me.nonce)
+	if !asksAll {
+		g.sendControl(nodeUp)
+		return
+	}
+	for _, id := range g.members.ids() {
+		g.forwardTo(id, forward{commands: nodeUp})
+	}
 }
 
 // registered takes the node's own registration from a report. Without a replica the local machine

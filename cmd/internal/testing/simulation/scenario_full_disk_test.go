@@ -1,6 +1,8 @@
 package simulation
 
 import (
+	"fmt"
+	"net/http"
 	"path"
 	"testing"
 	"time"
@@ -27,6 +29,34 @@ func TestANodeWithAFullDiskStopsPromptlyAndLosesNothing(t *testing.T) {
 		traffic.AwaitProgress()
 		traffic.Finish()
 		w.Check(EqualReplicas)
+	})
+}
+
+func TestTheJobsOfANodeWithAFullDiskReturnWhateverItKnowsOfTheLeader(t *testing.T) {
+	transfer := func(from, to *Node) {
+		// The request times out if the node cannot store its vote.
+		_ = from.submit(http.MethodPost, "/api/cluster/transfer-leader", fmt.Sprintf(`{"group":1,"id":%d}`, to.Config.NodeID))
+	}
+	runCases(t, map[string]func(leader, full, third *Node){
+		"it is a candidate": func(leader, full, _ *Node) {
+			full.fillDisk()
+			transfer(leader, full)
+		},
+		"it lacks entries when the leader changes": func(leader, full, third *Node) {
+			reconnect := partition(leader.world, []string{full.Name}, []string{leader.Name})
+			defer reconnect()
+			leader.storeWork(1)
+			full.fillDisk()
+			transfer(leader, third)
+			leader.world.Network.Reset(full.Name, leader.Name)
+		},
+	}, func(w *World, fill func(leader, full, third *Node)) {
+		s := startSiteOfGroups(w, 3, 1)
+		leader := s.awaitLeaderOf(1)
+		others := s.without(leader)
+		others[0].holdJob("")
+		fill(leader, others[0], others[1])
+		nextFrom(w, "the job at another node", others[1].openClient("").subscribe("jobs", false))
 	})
 }
 
