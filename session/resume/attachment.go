@@ -129,6 +129,11 @@ func (s *Session) dial(ctx context.Context, url string) (*attachment, error) {
 		s.undecided++
 		return nil, err
 	}
+	// The library clears the socket's deadline after the handshake, and sets the next one only when a frame arrives.
+	// Without this deadline, the session would wait for ever for a node whose host fails just then.
+	if heartbeat := a.conn.Config.Heartbeat; heartbeat > 0 {
+		_ = a.tap.SetReadDeadline(time.Now().Add(2 * heartbeat)) // a closed socket fails the next request instead
+	}
 	a.conn.NotifyClose(a.closes)
 	if capabilities, _ := a.conn.Properties["capabilities"].(amqp.Table); capabilities["session_resumption"] != true {
 		_ = a.conn.Close()

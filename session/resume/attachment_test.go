@@ -2,7 +2,10 @@ package resume
 
 import (
 	"errors"
+	"net"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 )
@@ -33,6 +36,48 @@ func TestASessionGoesWhereItsGenerationIsAndNeverBack(t *testing.T) {
 		if how != c.want || err != nil != c.no || (err != nil && fatal(err) != nil) {
 			t.Errorf("%s: %s, %v", name, how, err)
 		}
+	}
+}
+
+// deadlineConn notes a request that is written while no deadline limits the wait for its answer.
+type deadlineConn struct {
+	net.Conn
+	limited, unlimitedRequest atomic.Bool
+}
+
+func (c *deadlineConn) SetDeadline(t time.Time) error {
+	if t.IsZero() {
+		time.Sleep(50 * time.Millisecond) // the worse order: the library first sets the deadline for its last frame
+	}
+	return c.SetReadDeadline(t)
+}
+
+func (c *deadlineConn) SetReadDeadline(t time.Time) error {
+	c.limited.Store(!t.IsZero())
+	return nil
+}
+
+func (c *deadlineConn) Write(b []byte) (int, error) {
+	if !c.limited.Load() {
+		c.unlimitedRequest.Store(true)
+	}
+	return c.Conn.Write(b)
+}
+
+func TestNoAnswerOfANewConnectionIsAwaitedWithoutADeadline(t *testing.T) {
+	b := startBroker(t, nil)
+	socket := &deadlineConn{}
+	config := amqp.Config{Heartbeat: time.Hour, Dial: func(network, address string) (_ net.Conn, err error) {
+		socket.Conn, err = net.Dial(network, address)
+		return socket, err
+	}}
+	s, err := Dial(t.Context(), Options{URLs: []string{"amqp://" + b.l.Addr().String()}, Config: config})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = s.Close(t.Context()) }()
+	if socket.unlimitedRequest.Load() {
+		t.Error("a host that fails after the handshake would hold the session for ever")
 	}
 }
 
