@@ -19,6 +19,8 @@ const (
 	statusDelay = 10 * time.Second
 	// takeoverTime is the time within which a protected pair's standby serves, with a fast witness.
 	takeoverTime = 6 * time.Second
+	// alarmedTakeoverDelay is the time for which a standby with an alarm first waits for its primary.
+	alarmedTakeoverDelay = time.Minute
 	// quorumTakeoverTime is the time within which the standby must serve if the primary still runs,
 	// but has lost a quorum.
 	quorumTakeoverTime = takeoverTime + 7*time.Second
@@ -193,6 +195,10 @@ func (n *Node) saysProtected() bool {
 func (w *World) AwaitTakeover(standby *Site) { w.awaitTakeoverWithin(standby, takeoverTime) }
 
 func (w *World) awaitTakeoverWithin(standby *Site, limit time.Duration) {
+	hasAlarm := func(n *Node) bool { return n.diskFull.Load() || n.isLowOn("memory") || n.isLowOn("disk") }
+	if slices.ContainsFunc(standby.Nodes, hasAlarm) {
+		limit += alarmedTakeoverDelay
+	}
 	began := time.Now()
 	w.Await("site "+standby.Name+" has taken over", func() (all error) {
 		for _, n := range standby.Running() {
