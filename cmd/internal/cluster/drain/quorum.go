@@ -9,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -25,14 +26,15 @@ const (
 	quorumReason   = "no quorum: a node that this vhost needs is being stopped"
 )
 
-// otherStop is this node's part in another node's stop. Service.mu guards progress and refused.
+// otherStop is this node's part in another node's stop. Service.mu guards incarnation, progress and refused.
 type otherStop struct {
-	node       uint64    // the stopping node
-	until      time.Time // the stopping node waits no longer
-	end        context.CancelFunc
-	allowClose context.CancelFunc
-	progress   stopProgress
-	refused    []uint64 // the groups that admit no client
+	node        uint64    // the stopping node
+	incarnation uint64    // of that node in the system group
+	until       time.Time // the stopping node waits no longer
+	end         context.CancelFunc
+	allowClose  context.CancelFunc
+	progress    stopProgress
+	refused     []uint64 // the groups that admit no client
 }
 
 func (s *Service) takeNotice(from uint64, q stopNotice) (stopProgress, error) {
@@ -51,12 +53,26 @@ func (s *Service) takeNotice(from uint64, q stopNotice) (stopProgress, error) {
 	return x.progress, nil
 }
 
-// hasAnnouncedStop reports whether a node has lately sent the notice of its stop.
+// incarnationOf returns the number of a node's last registration in the system group, or 0.
+func (s *Service) incarnationOf(node uint64) (incarnation uint64) {
+	s.o.Groups.View(groups.System, func(m *core.Machine) {
+		for _, n := range m.Nodes() {
+			if n.Node == node {
+				incarnation = n.Incarnation
+			}
+		}
+	})
+	return incarnation
+}
+
+// hasAnnouncedStop reports whether a node has lately sent the notice of its stop, and has not registered again since.
+// A node that has restarted has new clients, which would lose their publishes if it were skipped.
 func (s *Service) hasAnnouncedStop(node uint64) bool {
+	incarnation := s.incarnationOf(node)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, x := range s.otherStops {
-		if x.node == node {
+		if x.node == node && x.incarnation == incarnation {
 			return true
 		}
 	}
@@ -78,6 +94,8 @@ func (s *Service) beginOtherStop(node uint64, q stopNotice) *otherStop {
 	go func() {
 		defer panics.Recover(s.o.Logger, panics.Task, nil)
 		defer s.locked(func() { x.progress = stopProgress{JobsDone: true, Closed: true} })
+		incarnation := s.incarnationOf(node)
+		s.locked(func() { x.incarnation = incarnation })
 		if ending := s.endingGroups(ctx, time.Until(until)/5); len(ending) > 0 {
 			s.drainGroups(ctx, jobs, x, ending)
 		}

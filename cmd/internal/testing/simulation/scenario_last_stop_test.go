@@ -170,8 +170,13 @@ func TestAStopThatEndsAQuorumWaitsForABrieflySilentNode(t *testing.T) {
 }
 
 func TestAStopThatEndsAQuorumWaitsForANodeThatReconnects(t *testing.T) {
-	Run(t, 1, func(w *World) {
+	runCases(t, map[string]bool{"it has run for long": false, "it has just restarted": true}, func(w *World, restarted bool) {
 		only, other := startWithOnlyReplica(w, 30)
+		if restarted {
+			other.Stop()
+			other.Start()
+			w.AwaitReady()
+		}
 		other.wantNoLossBy("single", func() {
 			reconnect := partition(w, []string{other.Name}, []string{only.Name})
 			w.Network.Reset(other.Name, only.Name)
