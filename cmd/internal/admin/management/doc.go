@@ -17,7 +17,7 @@
 //
 // Not guaranteed: that a change which returned Unavailable is not applied later. A listing is not a
 // snapshot: an object that exists throughout appears once, but one that is created or deleted
-// meanwhile may be missing.
+// meanwhile may be missing. A change through another node shows only once this node has applied it.
 //
 // Concurrency: everything may be called from any goroutine.
 package management

@@ -89,6 +89,9 @@ func TestEveryNodeListsAndClosesTheClientsOfAll(t *testing.T) {
 	name := nodes[0].Management().Connections(t.Context())[0].Name
 	closed := client.NotifyClose(make(chan *amqp.Error, 1))
 	for _, n := range nodes {
+		eventually(t, "the node's replica has applied the opening of the channel", func() bool {
+			return len(n.Management().Channels("/")) == 1
+		})
 		talk(t, n, []exchange{
 			{"GET", "/api/connections", "", 200, `"node":"understudy@1"`},
 			{"GET", "/api/connections/" + urlPath(name) + "/channels", "", 200, `"number":1,"node":"understudy@1"`},
