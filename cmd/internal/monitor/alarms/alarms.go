@@ -52,8 +52,9 @@ type Service struct {
 	configured alarm.Limits
 	changed    atomic.Pointer[alarm.Limits] // replaces configured, unless it is nil
 
-	mu   sync.Mutex // held during an evaluation
-	told time.Time  // when the alarms were last proposed to the system group
+	mu       sync.Mutex   // held during an evaluation
+	proposed alarm.Alarms // the last proposal to the system group
+	told     time.Time    // the time of that proposal
 
 	blockedVhosts int // the number of blocked vhosts that was last logged
 
@@ -181,7 +182,12 @@ func (s *Service) blocked(own alarm.Alarms, nodes []core.NodeInfo) (all string, 
 // proposeAlarms proposes this node's alarms if the system group has different ones.
 func (s *Service) proposeAlarms(own alarm.Alarms, nodes []core.NodeInfo) {
 	at := slices.IndexFunc(nodes, func(x core.NodeInfo) bool { return x.Node == s.groups.Self() })
-	if at < 0 || !nodes[at].Up || nodes[at].Alarms == uint8(own) || time.Since(s.told) < alarmAgain {
+	if at < 0 || !nodes[at].Up {
+		return
+	}
+	// A new alarm does not wait for alarmAgain, because the other nodes can fill this node's disk in that time.
+	raised := own&^s.proposed != 0
+	if !raised && (nodes[at].Alarms == uint8(own) || time.Since(s.told) < alarmAgain) {
 		return
 	}
 	cmd := entry.NodeAlarm{Node: s.groups.Self(), Incarnation: nodes[at].Incarnation, Alarms: uint8(own)}
@@ -189,7 +195,7 @@ func (s *Service) proposeAlarms(own alarm.Alarms, nodes []core.NodeInfo) {
 		s.log.Debug("cannot record this node's alarms", "error", err)
 		return
 	}
-	s.told = time.Now()
+	s.told, s.proposed = time.Now(), own
 }
 
 // BlockedIn returns why this node's publishers to a group are blocked, or "".
