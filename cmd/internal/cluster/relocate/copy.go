@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -22,6 +23,7 @@ const (
 	// Once a pass copies no more than about remainderBytes, the rest is copied while the vhost is
 	// paused.
 	remainderBytes = 4 << 20
+	alarmWaitMax   = time.Minute
 )
 
 var errBusy = errors.New("waiting for the vhost to finish a purge, a change of policy or its dead letters")
@@ -97,10 +99,27 @@ func (m *move) stage(ctx context.Context, contents []message.Part) (bytes int, e
 	return bytes, err
 }
 
+// checkAlarms returns an error while an alarm blocks a new group, and ends the move once that has lasted for
+// alarmWaitMax. The incomplete copy may be the cause, and would then block the publishers until the move is cancelled.
+func (m *move) checkAlarms(group uint64) error {
+	reason := m.o.Blocked(group)
+	switch {
+	case reason == "":
+		m.blockedSince = time.Time{}
+		return nil
+	case m.blockedSince.IsZero():
+		m.blockedSince = time.Now()
+	case time.Since(m.blockedSince) >= alarmWaitMax:
+		return obstacle(fmt.Sprintf("group %d has taken no messages for %d s: %s; make room for a second copy of the messages, "+
+			"and repeat the move", group, alarmWaitMax/time.Second, reason))
+	}
+	return fmt.Errorf("group %d takes no messages: %s", group, reason)
+}
+
 func (m *move) stageBatch(ctx context.Context, contents []message.Part) error {
 	group := m.To[0]
-	if reason := m.o.Blocked(group); reason != "" {
-		return fmt.Errorf("group %d takes no messages: %s", group, reason)
+	if err := m.checkAlarms(group); err != nil {
+		return err
 	}
 	if _, local := m.set.Local(group); local {
 		bytes := batchBytes + m.o.Disk.Read().Unit() // the log grows by whole files

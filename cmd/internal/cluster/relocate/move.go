@@ -43,7 +43,8 @@ var (
 type move struct {
 	*Service
 	vhost
-	advanced atomic.Pointer[time.Time] // when the move last made progress
+	advanced     atomic.Pointer[time.Time] // when the move last made progress
+	blockedSince time.Time                 // when an alarm began to hold up the copy, or zero
 }
 
 func (m *move) noteProgress() { m.advanced.Store(new(time.Now())) }

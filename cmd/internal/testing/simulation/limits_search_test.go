@@ -163,6 +163,27 @@ func TestAnIdlePairFreesTheLogOfPurgedMessages(t *testing.T) {
 	})
 }
 
+func TestAMoveWhoseCopyRaisesAnAlarmFailsAndUnblocksThePublishers(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		s := w.AddSite("a", 3)
+		s.Nodes[0].Config.DiskFreeMin = "6MiB" // the copy's batches do not shrink with the simulated disk
+		for _, n := range s.Nodes {
+			limitNode(n).Start()
+		}
+		w.AwaitReady()
+		b := declareBacklog(s, backlogKinds[0], false)
+		b.fill(50)
+		driver := b.site.awaitLeaderOf(0) // it would refuse to fill its own disk
+		driver.diskBytes = 4 * limitedBytes
+		driver.disk.Limit(int(driver.diskBytes), false)
+		b.moveVhost()
+		driver.awaitText(vhostMovePath(backlogVhost), "low on disk")
+		b.pass(limitedBytes / 4)
+		driver.awaitText(vhostMovePath(backlogVhost), `"step":"`+api.VhostMoveFailed)
+		b.drain(b.waiting.count())
+	})
+}
+
 // ownStatus returns the node's row of its status.
 func (n *Node) ownStatus() api.NodeStatus {
 	status := mustGet[api.Status](n, "/api/status")

@@ -56,6 +56,19 @@ func (n *Node) checkBacklog() {
 	}
 }
 
+func TestAMoveOutlastsAShortAlarm(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		n := startSiteOfGroups(w, 1, 2).Nodes[0]
+		n.storeBacklog()
+		n.shortage.Store(&shortage{resource: "disk", until: w.elapsed() + 50*time.Second})
+		time.Sleep(noticeTime)
+		n.mustSubmit(http.MethodPost, defaultMovePath, toSecondGroup)
+		n.awaitText(defaultMovePath, "low on disk")
+		n.awaitMoveStep(api.VhostMoveDone)
+		n.checkBacklog()
+	})
+}
+
 func TestAVhostMovesWithoutALossOrARepetition(t *testing.T) {
 	runCases(t, map[string]string{"group": toSecondGroup, "fragments": intoFragments}, func(w *World, move string) {
 		p := addLinkedSites(w, 3, 1, 2).withMemoryStore().start().protect()
