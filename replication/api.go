@@ -147,6 +147,8 @@ type Options struct {
 	// Opened is called once the groups are open, before they run and before any peer is admitted. It
 	// may be nil.
 	Opened func(*Node)
+	// Leaving is called by Stop after its checkpoint, at the last moment at which the groups still run. It may be nil.
+	Leaving func(context.Context)
 	// TickOrigin is the time from which the periodic timers count their intervals, so that they expire
 	// together with those of the caller. The default is the start.
 	TickOrigin time.Time

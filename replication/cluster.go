@@ -309,21 +309,41 @@ func (n *Node) wasRegistered(id uint64) bool {
 // HandOver transfers every group that this node leads to its most up-to-date follower. It returns
 // when other nodes lead, or after two election timeouts.
 func (n *Node) HandOver(ctx context.Context) {
-	ask := event{kind: eventCall, call: (*Group).giveWay}
-	for _, g := range n.all() {
-		g.in.put(ask)
+	asks := map[*Group]event{}
+	groups := n.replicas()
+	for _, g := range groups {
+		asks[g] = event{kind: eventCall, call: new(handover).try}
+		g.in.put(asks[g])
 	}
 	wait, cancel := context.WithTimeout(ctx, 2*time.Duration(n.opts.ElectionTicks)*n.opts.TickInterval)
 	defer cancel()
-	for _, g := range n.replicas() {
+	for _, g := range groups {
 		for s := g.Status(); (s.Leader == n.opts.NodeID || s.Leader == 0) && len(s.Voters) > 1 && s.Error == ""; s = g.Status() {
 			select {
 			case <-time.After(n.opts.TickInterval / 4):
-				g.in.put(ask)
+				g.in.put(asks[g])
 			case <-wait.Done():
 				return
 			}
 		}
+	}
+}
+
+// handover is the state of one group's part in HandOver.
+type handover struct {
+	target, term uint64 // of the last transfer
+	// declined has the nodes that have returned the leadership. Two nodes that stop together would otherwise pass it
+	// back and forth, and the group would commit little meanwhile.
+	declined []uint64
+}
+
+func (h *handover) try(g *Group) {
+	term := g.raw.BasicStatus().GetTerm()
+	if g.lead != nil && h.target != 0 && term > h.term {
+		h.declined, h.target = append(h.declined, h.target), 0
+	}
+	if target := g.giveWayExcept(h.declined); target != 0 {
+		h.target, h.term = target, term
 	}
 }
 
@@ -371,19 +391,23 @@ func (g *Group) answersHeartbeats(node uint64) bool {
 
 // giveWay hands leadership to the transfer target whose log reaches furthest, unless there is none
 // or a transfer is under way.
-func (g *Group) giveWay() {
+func (g *Group) giveWay() { g.giveWayExcept(nil) }
+
+// giveWayExcept is giveWay without some targets. It returns the chosen node, or 0.
+func (g *Group) giveWayExcept(excluded []uint64) uint64 {
 	if g.lead == nil || g.raw.BasicStatus().LeadTransferee != 0 {
-		return
+		return 0
 	}
 	best := progress{}
 	for _, p := range g.transferTargets() {
-		if best.node == 0 || p.match > best.match {
+		if !slices.Contains(excluded, p.node) && (best.node == 0 || p.match > best.match) {
 			best = p
 		}
 	}
 	if best.node != 0 {
 		g.raw.TransferLeader(best.node)
 	}
+	return best.node
 }
 
 // handTo transfers the leadership to the up-to-date voter that leads the fewest groups. It does

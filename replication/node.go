@@ -278,6 +278,9 @@ func (n *Node) Stop(ctx context.Context) error {
 	if n.faults.own().Kind == 0 && n.readOnly() == nil {
 		n.checkpoint(ctx)
 	}
+	if n.opts.Leaving != nil {
+		n.opts.Leaving(ctx)
+	}
 	n.adding.Lock()
 	for _, g := range n.all() {
 		g.submits.close(ErrUnregistered)

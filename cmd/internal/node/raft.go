@@ -85,6 +85,11 @@ func (n *Node) startRaft(listen string) error {
 		Summary:    n.groups.Summarize,
 		Answer:     n.groups.Peers().Answer,
 		Inquired:   n.inquired(),
+		Leaving: func(ctx context.Context) {
+			if n.draining.Load() {
+				n.drain.FinishStop(ctx)
+			}
+		},
 	}
 	if n.o.TuneRaft != nil {
 		n.o.TuneRaft(&o)

@@ -39,10 +39,7 @@ var (
 // Stop drains and closes all clients of a node that stops, and the other nodes' clients that cannot do
 // without it. It leaves a tenth of the time of ctx for the rest of the stop.
 func (s *Service) Stop(ctx context.Context, reason string) error {
-	left := s.o.StopTime()
-	if end, ok := ctx.Deadline(); ok {
-		left = time.Until(end)
-	}
+	left := s.timeLeft(ctx)
 	ctx, cancel := context.WithTimeout(ctx, left-left/10)
 	defer cancel()
 	how := endpoint.Disconnection{JobsUntil: time.Now().Add(min(s.JobTime(), left/2)), ConfirmWait: min(confirmWait, left/4)}
@@ -65,31 +62,63 @@ func (s *Service) Stop(ctx context.Context, reason string) error {
 	return s.clients.Close(ctx, reason)
 }
 
+// FinishStop follows Stop, just before the node leaves its groups. It tells the nodes that have registered since Stop.
+// Seconds can pass between the two, in which a restarted node would admit clients that the exit leaves without a quorum.
+func (s *Service) FinishStop(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeLeft(ctx)/2)
+	defer cancel()
+	s.awaitOtherNodes(ctx)
+}
+
+func (s *Service) timeLeft(ctx context.Context) time.Duration {
+	if end, ok := ctx.Deadline(); ok {
+		return time.Until(end)
+	}
+	return s.o.StopTime()
+}
+
 // awaitOtherNodes tells the other nodes of this node's stop, and waits until they have drained the
-// clients that depend on it.
+// clients that depend on it. A node that registers again is told again, because it has new clients.
 func (s *Service) awaitOtherNodes(ctx context.Context) {
 	s.stopping.Store(true)      // before the others are told, so that two nodes that stop together do not count on each other
 	if s.o.Groups.IsStandby() { // its clients have no sessions
 		return
 	}
-	self := s.o.Groups.Self()
-	until, _ := ctx.Deadline()
-	notice := stopNotice{ID: fmt.Sprintf("%d/%d", self, until.UnixNano())}
-	finished := map[uint64]bool{self: true}
-	unfinished := func() []uint64 { // a node may start, or be declared down, meanwhile
-		nodes, known := s.registeredNodes()
-		if !known {
-			nodes = s.o.Groups.Members()
+	for ctx.Err() == nil {
+		var untold []uint64
+		for _, node := range s.servingNodes() {
+			incarnation := s.incarnationOf(node)
+			if before, told := s.told[node]; node != s.o.Groups.Self() && (!told || before != incarnation) {
+				s.told[node] = incarnation
+				untold = append(untold, node)
+			}
 		}
-		return slices.DeleteFunc(nodes, func(node uint64) bool { return finished[node] })
+		if len(untold) == 0 {
+			return
+		}
+		s.tellNodes(ctx, untold)
 	}
-	for waiting := unfinished(); len(waiting) > 0; {
+}
+
+// servingNodes returns the nodes that may have clients.
+func (s *Service) servingNodes() []uint64 {
+	if nodes, known := s.registeredNodes(); known {
+		return nodes
+	}
+	return s.o.Groups.Members()
+}
+
+// tellNodes repeats the notice of this node's stop until each of the nodes has finished its part, or is declared down.
+func (s *Service) tellNodes(ctx context.Context, waiting []uint64) {
+	until, _ := ctx.Deadline()
+	notice := stopNotice{ID: fmt.Sprintf("%d/%d", s.o.Groups.Self(), time.Now().UnixNano())}
+	for len(waiting) > 0 {
 		notice.StopMillis = time.Until(until).Milliseconds()
 		progress, failed := noticeMethod.CallAll(ctx, s.o.Groups.Peers(), waiting, notice)
-		for _, node := range waiting {
-			finished[node] = progress[node].Closed || !s.mayStillAnswer(node, failed[node])
-		}
-		waiting = unfinished()
+		serving := s.servingNodes()
+		waiting = slices.DeleteFunc(waiting, func(node uint64) bool {
+			return progress[node].Closed || !slices.Contains(serving, node) || !s.mayStillAnswer(node, failed[node])
+		})
 		notice.Close = !slices.ContainsFunc(waiting, func(node uint64) bool { return !progress[node].JobsDone })
 		if len(waiting) > 0 && !task.Sleep(ctx, pollInterval) {
 			s.o.Logger.Warn("other nodes have not finished their part of this stop; if it ends a quorum, "+

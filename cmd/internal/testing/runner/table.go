@@ -213,6 +213,7 @@ func longSuites() []suite {
 		{name: "searches", tests: []goTest{ // `make ci` runs these with -short
 			{dir: "core"}, {dir: "cmd/internal/node"}, {dir: "cmd/internal/testing/faulttest"}, {dir: "cmd/internal/testing/simulation"},
 			{dir: "cmd/internal/testing/sidecartest", flags: "-run=NeverWorseThan|Several", args: []string{"-all-cells", "-mixes=500"}},
+			{dir: "cmd/internal/testing/simulation", flags: "-run=NoOrderOfStops", args: []string{"-seeds=300"}},
 			{dir: "core", flags: "-run=DelaysOfTheBrokerChange", args: []string{"-late-operations=3000"}},
 		}},
 		{name: "full-disk", tests: []goTest{

@@ -12,6 +12,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/replication"
 )
 
 func TestAStopThatEndsAQuorumLosesNoUnconfirmedPublish(t *testing.T) {
@@ -184,6 +185,41 @@ func TestAStopThatEndsAQuorumWaitsForANodeThatReconnects(t *testing.T) {
 			time.Sleep(500 * time.Millisecond)
 			reconnect()
 		})
+	})
+}
+
+func TestAStopThatEndsAQuorumTellsANodeThatStartsDuringTheLastCheckpoint(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		only, other := startWithOnlyReplica(w, 30)
+		only.Stop()
+		only.TuneRaft = func(o *replication.Options) {
+			leave := o.Leaving
+			o.Leaving = func(ctx context.Context) {
+				time.Sleep(noticeTime) // the checkpoint is slow
+				leave(ctx)
+			}
+		}
+		only.Start()
+		w.AwaitReady()
+		other.wantNoLossBy("single", func() {
+			other.Stop()
+			defer beginStop(only)()
+			time.Sleep(time.Second)
+			other.Start()
+		})
+	})
+}
+
+func TestTwoNodesThatStopTogetherLeaveTheLeadershipToAThird(t *testing.T) {
+	RunVariants(t, 3, func(w *World) {
+		s := startSiteOfGroups(w, 3, 1)
+		kept := s.Nodes[w.seed%3]
+		before := kept.timesLogged("leader changed")
+		beginStop(s.without(kept)...)()
+		const groups, handovers = 2, 4 // each node hands over twice
+		if changes := kept.timesLogged("leader changed") - before; changes > groups*handovers*2 {
+			w.Errorf("the leaders have changed %d times", changes)
+		}
 	})
 }
 

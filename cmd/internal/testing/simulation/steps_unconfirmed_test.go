@@ -3,7 +3,6 @@ package simulation
 import (
 	"cmp"
 	"context"
-	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -84,8 +83,11 @@ func (n *Node) wantEvents(vhost string, sent []string) {
 	for len(stored) == 0 || stored[len(stored)-1] != sent[len(sent)-1] {
 		stored = append(stored, string(nextFrom(n.world, "a message", deliveries).Body))
 	}
-	if !slices.Equal(stored, sent) {
-		n.world.Errorf("%d messages were sent, but the queue has %d, or another order", len(sent), len(stored))
+	for i, body := range stored {
+		if i >= len(sent) || body != sent[i] {
+			n.world.Errorf("%d messages were sent; the queue has %d, with message %s at position %d", len(sent), len(stored), body, i)
+			return
+		}
 	}
 }
 
