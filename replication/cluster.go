@@ -307,7 +307,7 @@ func (n *Node) wasRegistered(id uint64) bool {
 }
 
 // HandOver transfers every group that this node leads to its most up-to-date follower. It returns
-// when other nodes lead, or after two election timeouts.
+// when other nodes lead, after two election timeouts, or after half of the time of ctx.
 func (n *Node) HandOver(ctx context.Context) {
 	asks := map[*Group]event{}
 	groups := n.replicas()
@@ -315,7 +315,11 @@ func (n *Node) HandOver(ctx context.Context) {
 		asks[g] = event{kind: eventCall, call: new(handover).try}
 		g.in.put(asks[g])
 	}
-	wait, cancel := context.WithTimeout(ctx, 2*time.Duration(n.opts.ElectionTicks)*n.opts.TickInterval)
+	limit := 2 * time.Duration(n.opts.ElectionTicks) * n.opts.TickInterval
+	if end, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(end)/2) // without a quorum, the wait would leave no time for the rest of a stop
+	}
+	wait, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for _, g := range groups {
 		for s := g.Status(); (s.Leader == n.opts.NodeID || s.Leader == 0) && len(s.Voters) > 1 && s.Error == ""; s = g.Status() {

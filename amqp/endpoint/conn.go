@@ -103,8 +103,17 @@ type Status struct {
 	// publishes and settlements, which the client has sent before it saw that close.
 	Parting atomic.Bool
 
+	unconfirmed atomic.Bool // set by NoteUnconfirmed
+
 	pacer pacing.Pacer
 	owed  uint64 // set by Owes; belongs to the reading goroutine
+}
+
+// NoteUnconfirmed records that the client has published a message whose result it does not await.
+func (c *Status) NoteUnconfirmed() {
+	if !c.unconfirmed.Load() { // a load is cheaper than a store
+		c.unconfirmed.Store(true)
+	}
 }
 
 // Owes records how many bytes of an announced body the receiver has not seen yet. The value is

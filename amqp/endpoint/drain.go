@@ -75,6 +75,12 @@ func (c *Conn) Disconnect(ctx context.Context, how Disconnection) {
 	}
 }
 
+// MayPublishUnconfirmed reports whether the client has ever published without awaiting the result, or has
+// blocked publishes. Such a client can lose messages unless Disconnect closes it.
+func (c *Conn) MayPublishUnconfirmed() bool {
+	return c.status.unconfirmed.Load() || c.status.Blocked.Load()
+}
+
 // BeginParting sends a close frame at once. The publishes and settlements before the client's answer are still taken.
 func (c *Conn) BeginParting(why *session.Error) {
 	c.closedFor.CompareAndSwap(nil, why)

@@ -223,6 +223,9 @@ func (r *receiver) finishPublish(ch *channel, body []byte) {
 	rec.Exchange = a.names[:a.exchange]
 	rec.RoutingKey = a.names[a.exchange:key]
 	rec.Properties = a.names[key:]
+	if !ch.confirming {
+		r.shared.NoteUnconfirmed()
+	}
 	r.session.Publish(ch.number, a.mandatory, a.inPieces, rec)
 	*rec = message.Record{}
 	r.content.drop(a)

@@ -61,6 +61,7 @@ func (r *receiver) publishCached(l *inLink, x *wire.Transfer, b []byte) bool {
 	rec.Body = b[at:]
 	if x.Settled {
 		r.session.Presettled()
+		r.shared.NoteUnconfirmed()
 	}
 	r.session.Publish(l.channel, !topic, false, rec)
 	rec.Sections = nil

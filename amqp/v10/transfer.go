@@ -330,6 +330,7 @@ func (r *receiver) publish(l *inLink) *fault {
 	default:
 		if a.settled {
 			r.session.Presettled()
+			r.shared.NoteUnconfirmed()
 		}
 		r.session.Publish(l.on(), !topic, a.pieces, &r.record)
 	}

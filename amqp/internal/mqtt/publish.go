@@ -110,6 +110,7 @@ func (r *receiver) submit(m *wire.Message, rec *message.Record) {
 	switch m.QoS {
 	case 0:
 		channel = entry.ChannelBestEffort
+		r.Status().NoteUnconfirmed()
 	case 2:
 		receipt = entry.NewReceipt(m.ID, uint16(crc32.Update(crc32.ChecksumIEEE(rec.RoutingKey), crc32.IEEETable, rec.Body)))
 	}

@@ -37,6 +37,7 @@ func (r *receiver) send(f *frame) *fault {
 		r.replies.expect(confirmed, done)
 		if done == nil {
 			r.session.Presettled()
+			r.conn.Status().NoteUnconfirmed()
 		}
 	case done != nil:
 		if err := r.checkTransacted(); err != nil {

@@ -47,7 +47,7 @@ type Service struct {
 	clients *amqp.Server
 
 	stopping atomic.Bool
-	told     map[uint64]uint64 // the incarnation in which each node was told of this node's stop; only the stop uses it
+	own      ownStop
 
 	mu         sync.Mutex
 	shares     map[string]*share     // by the operation's id
@@ -57,7 +57,7 @@ type Service struct {
 
 // New returns a Service, and registers its handlers for the other nodes.
 func New(o Options) *Service {
-	s := &Service{o: o, shares: map[string]*share{}, otherStops: map[string]*otherStop{}, told: map[uint64]uint64{}}
+	s := &Service{o: o, shares: map[string]*share{}, otherStops: map[string]*otherStop{}}
 	stepMethod.Serve(o.Groups.Peers(), s.takeStep)
 	noticeMethod.ServeFrom(o.Groups.Peers(), s.takeNotice)
 	stoppingMethod.Serve(o.Groups.Peers(), func(peer.None) bool { return s.stopping.Load() })

@@ -17,13 +17,19 @@ import (
 )
 
 // A stop can end the quorum of a Raft group: the node has the only replica, or other voters are down or
-// stopping too. The other nodes then drain that group's clients first. Otherwise those clients would
-// keep publishing into a group that can store nothing.
+// stopping too. The other nodes then drain that group's publishers without confirms first. Otherwise those
+// clients would keep publishing into a group that can store nothing.
 
 const (
 	// quorumInterval is the time between two checks whether a drained group has its quorum again.
 	quorumInterval = 100 * time.Millisecond
 	quorumReason   = "no quorum: a node that this vhost needs is being stopped"
+	// countTimeout is how long a voter may take to answer. Two of them are as long as clients outlast a missing leader.
+	countTimeout = 1500 * time.Millisecond
+	// closeTime is kept for the close. It exceeds the three seconds that a client has for its answer.
+	closeTime = 3500 * time.Millisecond
+	// newClientTime is the age up to which a connection may still be about to send its first publish.
+	newClientTime = time.Second
 )
 
 // otherStop is this node's part in another node's stop. Service.mu guards incarnation, progress and refused.
@@ -96,7 +102,7 @@ func (s *Service) beginOtherStop(node uint64, q stopNotice) *otherStop {
 		defer s.locked(func() { x.progress = stopProgress{JobsDone: true, Closed: true} })
 		incarnation := s.incarnationOf(node)
 		s.locked(func() { x.incarnation = incarnation })
-		if ending := s.endingGroups(ctx, time.Until(until)/5); len(ending) > 0 {
+		if ending := s.endingGroups(ctx, node); len(ending) > 0 {
 			s.drainGroups(ctx, jobs, x, ending)
 		}
 	}()
@@ -145,11 +151,16 @@ func (s *Service) countVoters(ctx context.Context, ids []uint64) map[uint64]vote
 
 // endingGroups returns the groups that the stops in progress leave without a quorum. This node counts the voters
 // itself, because a limping node reaches none, and would have every client closed. It counts twice, because
-// a voter that misses one request may only have stalled.
-func (s *Service) endingGroups(ctx context.Context, timeout time.Duration) []uint64 {
+// a voter that misses one request may only have stalled. Groups that an earlier notice of the node has drained are omitted.
+func (s *Service) endingGroups(ctx context.Context, node uint64) []uint64 {
 	ending := slices.Clone(s.o.Groups.All())
+	s.locked(func() {
+		for _, x := range s.otherStops {
+			ending = slices.DeleteFunc(ending, func(id uint64) bool { return x.node == node && slices.Contains(x.refused, id) })
+		}
+	})
 	for range 2 {
-		limited, cancel := context.WithTimeout(ctx, timeout)
+		limited, cancel := context.WithTimeout(ctx, countTimeout)
 		counts := s.countVoters(limited, ending)
 		cancel()
 		ending = slices.DeleteFunc(ending, func(id uint64) bool { return !counts[id].loseQuorum() })
@@ -158,16 +169,12 @@ func (s *Service) endingGroups(ctx context.Context, timeout time.Duration) []uin
 }
 
 // drainGroups drains this node's clients of the given groups. It closes them once jobs has ended, or the time
-// for jobs. Half of the time is kept for the close, because only the close saves the last publishes.
+// for jobs. Most of the time is kept for the close, because only the close saves the last publishes.
 func (s *Service) drainGroups(ctx, jobs context.Context, x *otherStop, ending []uint64) {
-	s.o.Logger.Info("closing the clients of Raft groups that lose their quorum by a node's stop", "groups", ending)
-	affected := func() []*endpoint.Conn {
-		return slices.DeleteFunc(s.allConnections(), func(c *endpoint.Conn) bool {
-			return c.Info().Exact || !dependsOn(ending, s.groupsOf(c)...) // a sidecar resends its publishes
-		})
-	}
+	s.o.Logger.Info("closing the publishers without confirms of Raft groups that lose their quorum by a node's stop", "groups", ending)
+	affected := s.clientsAtRisk(ending)
 	left := time.Until(x.until)
-	jobsUntil := time.Now().Add(min(s.JobTime(), left/3))
+	jobsUntil := time.Now().Add(min(s.JobTime(), left/3, left-closeTime))
 	s.awaitJobs(ctx, affected, entry.PauseLasting, jobsUntil)
 	s.locked(func() { x.progress.JobsDone = true })
 	task.Sleep(jobs, time.Until(jobsUntil))
@@ -175,6 +182,22 @@ func (s *Service) drainGroups(ctx, jobs context.Context, x *otherStop, ending []
 	go s.readmit(ctx, x, ending)
 	// There is no further time for jobs, because a long refusal would outlast the leases of sidecars that must resume.
 	s.disconnect(ctx, affected(), endpoint.Disconnection{Why: session.Error{Text: quorumReason}, ConfirmWait: min(confirmWait, left/6)})
+}
+
+// clientsAtRisk returns a function that lists the connections that could lose publishes with the given groups. Other clients
+// stay, because they can outlast a quick restart, and a close would delete their exclusive queues. A listed
+// connection stays listed, because the pause of its deliveries ends only with its close.
+func (s *Service) clientsAtRisk(ending []uint64) func() []*endpoint.Conn {
+	listed := map[*endpoint.Conn]bool{}
+	newSince := time.Now().Add(-newClientTime)
+	return func() []*endpoint.Conn {
+		return slices.DeleteFunc(s.allConnections(), func(c *endpoint.Conn) bool {
+			info := c.Info()
+			atRisk := !info.Exact && (c.MayPublishUnconfirmed() || info.Since.After(newSince)) // a sidecar resends its publishes
+			listed[c] = listed[c] || (atRisk && dependsOn(ending, s.groupsOf(c)...))
+			return !listed[c]
+		})
+	}
 }
 
 // groupsOf returns the group of a connection's session, or else those in which it may be attaching.

@@ -30,6 +30,13 @@ type stopProgress struct {
 	Closed   bool `json:"closed"`
 }
 
+// ownStop is the state of this node's stop. One goroutine at a time uses it.
+type ownStop struct {
+	until time.Time // the other nodes get no more time
+	// The incarnation in which each node was told of the stop, and in which it has finished its part.
+	told, finished map[uint64]uint64
+}
+
 var (
 	noticeMethod = peer.Method[stopNotice, stopProgress]{Name: "stop-notice"}
 	// stoppingMethod reports whether a node is about to exit.
@@ -39,13 +46,17 @@ var (
 // Stop drains and closes all clients of a node that stops, and the other nodes' clients that cannot do
 // without it. It leaves a tenth of the time of ctx for the rest of the stop.
 func (s *Service) Stop(ctx context.Context, reason string) error {
-	left := s.timeLeft(ctx)
-	ctx, cancel := context.WithTimeout(ctx, left-left/10)
+	left := s.o.StopTime()
+	if end, ok := ctx.Deadline(); ok {
+		left = time.Until(end)
+	}
+	s.own = ownStop{until: time.Now().Add(left - left/10), told: map[uint64]uint64{}, finished: map[uint64]uint64{}}
+	ctx, cancel := context.WithDeadline(ctx, s.own.until)
 	defer cancel()
 	how := endpoint.Disconnection{JobsUntil: time.Now().Add(min(s.JobTime(), left/2)), ConfirmWait: min(confirmWait, left/4)}
-	// The other nodes are told last, so that they serve their clients for as long as possible, and judge
-	// the quorum as it is at this node's exit. Slow clients here must not take all of their time, though.
-	ownDrain, endOwnDrain := context.WithTimeout(ctx, left*2/3)
+	// The other nodes are told last, so that they serve their clients for as long as possible. They must not wait for
+	// slow answers to the close here, though, or their own clients would have no time to answer.
+	ownDrain, endOwnDrain := context.WithDeadline(ctx, how.JobsUntil)
 	othersDone := make(chan struct{})
 	go func() {
 		defer close(othersDone)
@@ -62,19 +73,15 @@ func (s *Service) Stop(ctx context.Context, reason string) error {
 	return s.clients.Close(ctx, reason)
 }
 
-// FinishStop follows Stop, just before the node leaves its groups. It tells the nodes that have registered since Stop.
-// Seconds can pass between the two, in which a restarted node would admit clients that the exit leaves without a quorum.
+// FinishStop follows Stop, just before the node leaves its groups, and has the other nodes judge the quorums again.
+// Seconds can pass between the two, in which another voter can fail, or a restarted node can admit clients.
 func (s *Service) FinishStop(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, s.timeLeft(ctx)/2)
+	ctx, cancel := context.WithDeadline(ctx, s.own.until)
 	defer cancel()
-	s.awaitOtherNodes(ctx)
-}
-
-func (s *Service) timeLeft(ctx context.Context) time.Duration {
-	if end, ok := ctx.Deadline(); ok {
-		return time.Until(end)
+	for node := range s.own.finished {
+		delete(s.own.told, node)
 	}
-	return s.o.StopTime()
+	s.awaitOtherNodes(ctx)
 }
 
 // awaitOtherNodes tells the other nodes of this node's stop, and waits until they have drained the
@@ -88,8 +95,8 @@ func (s *Service) awaitOtherNodes(ctx context.Context) {
 		var untold []uint64
 		for _, node := range s.servingNodes() {
 			incarnation := s.incarnationOf(node)
-			if before, told := s.told[node]; node != s.o.Groups.Self() && (!told || before != incarnation) {
-				s.told[node] = incarnation
+			if before, told := s.own.told[node]; node != s.o.Groups.Self() && (!told || before != incarnation) {
+				s.own.told[node] = incarnation
 				untold = append(untold, node)
 			}
 		}
@@ -110,13 +117,15 @@ func (s *Service) servingNodes() []uint64 {
 
 // tellNodes repeats the notice of this node's stop until each of the nodes has finished its part, or is declared down.
 func (s *Service) tellNodes(ctx context.Context, waiting []uint64) {
-	until, _ := ctx.Deadline()
 	notice := stopNotice{ID: fmt.Sprintf("%d/%d", s.o.Groups.Self(), time.Now().UnixNano())}
 	for len(waiting) > 0 {
-		notice.StopMillis = time.Until(until).Milliseconds()
+		notice.StopMillis = time.Until(s.own.until).Milliseconds()
 		progress, failed := noticeMethod.CallAll(ctx, s.o.Groups.Peers(), waiting, notice)
 		serving := s.servingNodes()
 		waiting = slices.DeleteFunc(waiting, func(node uint64) bool {
+			if progress[node].Closed {
+				s.own.finished[node] = s.own.told[node]
+			}
 			return progress[node].Closed || !slices.Contains(serving, node) || !s.mayStillAnswer(node, failed[node])
 		})
 		notice.Close = !slices.ContainsFunc(waiting, func(node uint64) bool { return !progress[node].JobsDone })
@@ -131,10 +140,13 @@ func (s *Service) tellNodes(ctx context.Context, waiting []uint64) {
 // mayStillAnswer reports whether a stop waits for a node after a notice to it has ended with err. A node that has stalled
 // or disconnected keeps its clients until it is declared down, and would lose their publishes if it returned untold.
 func (s *Service) mayStillAnswer(node uint64, err error) bool {
+	incarnation, finished := s.own.finished[node]
 	switch {
 	case err == nil || errors.Is(err, context.DeadlineExceeded):
 		return true
 	case errors.Is(err, peer.ErrUnknownMethod) || s.hasAnnouncedStop(node):
+		return false
+	case finished && incarnation == s.own.told[node]: // it was told once, and has probably stopped too
 		return false
 	}
 	return s.o.Groups.Registered(groups.System) // without a quorum, nothing would declare a dead node down

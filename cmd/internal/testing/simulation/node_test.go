@@ -41,13 +41,14 @@ type Node struct {
 	starved     atomic.Bool
 	shortage    atomic.Pointer[shortage]
 	diskFull    atomic.Bool
-	diskBytes   uint64      // the size of the disk from the next start on, or 0 for a huge one
-	hiddenQuota bool        // the disk claims to be huge all the same
-	diskFails   atomic.Bool // syncs fail, so the process may exit
-	leaving     atomic.Bool // an operator is removing the node, so the process may exit
-	published   atomic.Bool // DNS lists the node, because it has been started
-	rebooted    bool        // the node has rebooted since all nodes were last ready
-	lostState   bool        // likewise, its volume was harmed
+	stopTime    time.Duration // the limit of a stop, as SIGTERM sets it, or 0 for an ample one
+	diskBytes   uint64        // the size of the disk from the next start on, or 0 for a huge one
+	hiddenQuota bool          // the disk claims to be huge all the same
+	diskFails   atomic.Bool   // syncs fail, so the process may exit
+	leaving     atomic.Bool   // an operator is removing the node, so the process may exit
+	published   atomic.Bool   // DNS lists the node, because it has been started
+	rebooted    bool          // the node has rebooted since all nodes were last ready
+	lostState   bool          // likewise, its volume was harmed
 
 	successor atomic.Uint64 // the id that the last process has taken in place of a removed one, or 0
 }

@@ -103,7 +103,7 @@ func (p *process) serve(ctx context.Context, o node.Options) (again bool) {
 	}
 	p.started.Store(n)
 	suspended := p.awaitStop(ctx, n)
-	stopping, cancel := context.WithTimeout(context.Background(), stopTimeout)
+	stopping, cancel := context.WithTimeout(context.Background(), cmp.Or(p.node.stopTime, stopTimeout))
 	defer cancel()
 	if err := n.Stop(stopping); ctx.Err() == nil && durable.IsFull(err) {
 		p.exit(betweenRuns{err})

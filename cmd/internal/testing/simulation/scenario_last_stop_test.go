@@ -113,6 +113,7 @@ func startWithOnlyReplica(w *World, drainSeconds float64) (only, other *Node) {
 	s := w.AddSite("a", 3)
 	for _, n := range s.Nodes {
 		n.Config.DrainSeconds = drainSeconds
+		n.stopTime = n.Config.Drain()
 	}
 	s.Start()
 	w.AwaitReady()
@@ -148,6 +149,7 @@ func TestTheStopOfAnOnlyReplicaLosesNoUnconfirmedPublishAndSparesOtherVhosts(t *
 			Run(t, 1, func(w *World) {
 				only, other := startWithOnlyReplica(w, 30)
 				bystander := only.Site.without(only, other)[0].openClient("")
+				bystander.publishWithoutConfirm()
 				other.wantNoLossBy("single", func() { stop(only, other) })
 				if bystander.conn.IsClosed() {
 					w.Errorf("the client of a replicated vhost was closed")
@@ -240,6 +242,7 @@ func TestAStopThatEndsAQuorumLetsAJobPublishThroughAnotherNode(t *testing.T) {
 		only, other := startWithOnlyReplica(w, 10)
 		results := other.openClient("single")
 		results.declare("classic", "results")
+		results.publishWithoutConfirm()
 		job := only.holdJob("single")
 		defer beginStop(only)()
 		time.Sleep(2 * time.Second)
@@ -277,6 +280,7 @@ func TestAStopDuringWhichAVoterReturnsClosesNoClient(t *testing.T) {
 		s := startSiteOfGroups(w, 3, 1)
 		s.Nodes[2].Stop()
 		client := s.Nodes[0].openClient("")
+		client.publishWithoutConfirm()
 		s.Nodes[1].holdJob("")
 		awaitStop := beginStop(s.Nodes[1])
 		time.Sleep(time.Second)
@@ -291,6 +295,7 @@ func TestAStopThatMeetsABrieflySilentVoterClosesNoClient(t *testing.T) {
 		s := startSiteOfGroups(w, 3, 1)
 		client := s.Nodes[0].openClient("")
 		client.declare("classic", "jobs")
+		client.publishWithoutConfirm()
 		reconnect := partition(w, []string{s.Nodes[2].Name}, peersOf(s.Nodes[2]))
 		awaitStop := beginStop(s.Nodes[1])
 		time.Sleep(2600 * time.Millisecond)
@@ -308,7 +313,9 @@ func TestAStopThatLeavesAQuorumClosesNoClientOfAnotherNode(t *testing.T) {
 		outsider := s.Nodes[slices.IndexFunc(s.Nodes, func(n *Node) bool { return !slices.Contains(voters, n.Config.NodeID) })]
 		var clients []scriptedClient
 		for _, n := range s.without(voter, outsider) {
-			clients = append(clients, n.openClient(""))
+			client := n.openClient("")
+			client.publishWithoutConfirm()
+			clients = append(clients, client)
 		}
 		beginStop(voter, outsider)()
 		time.Sleep(noticeTime)

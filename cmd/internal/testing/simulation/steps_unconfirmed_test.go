@@ -15,9 +15,12 @@ import (
 type eventsOpener func(n *Node, vhost string) (publish func(body string) error, disconnect func(), err error)
 
 func (n *Node) openUnconfirmed(vhost string) (publish func(string) error, disconnect func(), err error) {
-	conn, err := n.dialAMQP(vhost, nil)
-	if err != nil {
-		return nil, nothing, err
+	return openUnconfirmedOn(n.dialAMQP(vhost, nil))
+}
+
+func openUnconfirmedOn(conn *amqp.Connection, dialErr error) (publish func(string) error, disconnect func(), err error) {
+	if dialErr != nil {
+		return nil, nothing, dialErr
 	}
 	ch, err := conn.Channel()
 	publish = func(body string) error {
@@ -39,6 +42,13 @@ func (n *Node) openPresettled(vhost string) (publish func(string) error, disconn
 	sender, err := session.NewSender(ctx, "/queues/events", &amqp10.SenderOptions{SettlementMode: amqp10.SenderSettleModeSettled.Ptr()})
 	publish = func(body string) error { return sender.Send(ctx, amqp10.NewMessage([]byte(body)), nil) }
 	return publish, func() { _ = conn.Close() }, err
+}
+
+// publishWithoutConfirm makes the client one of those that a stop closes if it ends their quorum.
+func (c scriptedClient) publishWithoutConfirm() {
+	ch, err := c.conn.Channel()
+	c.world.Must("open a channel", err)
+	c.world.Must("publish", ch.Publish("", "nowhere", false, false, amqp.Publishing{}))
 }
 
 // publishUnconfirmed publishes numbers to the new queue "events", and reconnects at once. The result stops that, and
@@ -99,7 +109,7 @@ func (n *Node) wantNoLossBy(vhost string, stop func()) {
 
 func (n *Node) wantNoLossOf(open eventsOpener, vhost string, stop func()) {
 	stopPublisher := n.publishUnconfirmed(open, vhost)
-	time.Sleep(time.Second)
+	time.Sleep(2 * time.Second)
 	stop()
 	time.Sleep(20 * time.Second)
 	n.Site.Start()

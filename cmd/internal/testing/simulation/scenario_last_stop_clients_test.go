@@ -1,0 +1,154 @@
+package simulation
+
+import (
+	"bufio"
+	"context"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/eclipse/paho.golang/packets"
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/internal/stomptest"
+)
+
+// socketTo connects a client to a port of the node, until the simulation ends.
+func (n *Node) socketTo(port string) net.Conn {
+	socket, err := n.world.Clients.DialContext(context.Background(), "tcp", n.Name+port)
+	n.world.Must("connect to "+n.Name, err)
+	n.world.Cleanup(func() { _ = socket.Close() })
+	return socket
+}
+
+// A onePublish connects a client to the vhost "single", and publishes one message.
+type onePublish func(n *Node)
+
+func onceBy(open eventsOpener) onePublish {
+	return func(n *Node) {
+		publish, disconnect, err := open(n, "single")
+		n.world.Must("connect", err)
+		n.world.Cleanup(disconnect)
+		n.world.Must("publish", publish("an event"))
+	}
+}
+
+func onceBySTOMP(headers ...string) onePublish {
+	return func(n *Node) {
+		client := stomptest.On(n.socketTo(stompPort))
+		_, err := client.Connect("login:"+user, "passcode:"+password, "host:single")
+		n.world.Must("connect", err)
+		n.world.Must("publish", client.Post(stomptest.Send("/topic/events", "an event", headers...)))
+	}
+}
+
+func onceByMQTT(qos byte) onePublish {
+	return func(n *Node) {
+		socket := n.socketTo(mqttPort)
+		c := mqttSocket{bufio.NewReader(socket), bufio.NewWriter(socket)}
+		n.world.Must("connect", c.request(&packets.Connect{
+			ProtocolName: "MQTT", ProtocolVersion: 5, ClientID: "device", Properties: &packets.Properties{},
+			UsernameFlag: true, Username: "single:" + user, PasswordFlag: true, Password: []byte(password),
+		}))
+		n.world.Must("publish", c.send(&packets.Publish{Topic: "events", QoS: qos, PacketID: uint16(qos)}))
+	}
+}
+
+func TestAStopThatEndsAQuorumClosesOnlyPublishersWithoutConfirms(t *testing.T) {
+	type client struct {
+		publish onePublish
+		stays   bool
+	}
+	runCases(t, map[string]client{
+		"AMQP 0-9-1 without confirms": {onceBy((*Node).openUnconfirmed), false},
+		"AMQP 0-9-1 with confirms":    {func(n *Node) { n.openClient("single").store("events", "an event") }, true},
+		"AMQP 1.0, pre-settled":       {onceBy((*Node).openPresettled), false},
+		"STOMP without a receipt":     {onceBySTOMP(), false},
+		"STOMP with a receipt":        {onceBySTOMP("receipt:1"), true},
+		"MQTT at QoS 0":               {onceByMQTT(0), false},
+		"MQTT at QoS 1":               {onceByMQTT(1), true},
+	}, func(w *World, c client) {
+		only, other := startWithOnlyReplica(w, 10)
+		declaring := only.openClient("single")
+		declaring.declare("classic", "events")
+		hangUp(declaring.conn) // a node without a replica closes its clients if it misses the last results before an exit
+		c.publish(other)
+		time.Sleep(noticeTime)
+		only.Stop()
+		only.Start()
+		time.Sleep(2 * noticeTime)
+		if stays := len(mustGet[[]api.Connection](other, "/api/connections")) > 0; stays != c.stays {
+			w.Errorf("connected after a quick restart of the only replica: %v, want %v", stays, c.stays)
+		}
+	})
+}
+
+// lateConn delays each read's result.
+type lateConn struct {
+	net.Conn
+	lag func() time.Duration
+}
+
+func (c lateConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	time.Sleep(c.lag())
+	return n, err
+}
+
+// dialLate connects a client that reacts late to everything that arrives from half a second on.
+func (n *Node) dialLate(vhost string, lag time.Duration) (*amqp.Connection, error) {
+	since := time.Now().Add(500 * time.Millisecond)
+	return amqp.DialConfig(n.AMQPURL()+vhost, amqp.Config{Dial: func(network, address string) (net.Conn, error) {
+		conn, err := n.world.Clients.DialContext(context.Background(), network, address)
+		return lateConn{conn, func() time.Duration { return min(max(time.Since(since), 0), lag) }}, err
+	}})
+}
+
+func TestAStopThatEndsAQuorumLeavesClientsThreeSecondsForTheirAnswer(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		only, other := startWithOnlyReplica(w, 10)
+		only.holdJob("single")
+		deaf, err := only.dialLate("single", 4*time.Second)
+		w.Must("connect", err)
+		w.Cleanup(func() { hangUp(deaf) })
+		slowly := func(n *Node, vhost string) (func(string) error, func(), error) {
+			return openUnconfirmedOn(n.dialLate(vhost, 2700*time.Millisecond))
+		}
+		other.wantNoLossOf(slowly, "single", only.Stop)
+	})
+}
+
+func TestAStopJudgesTheQuorumAgainAfterACrash(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		only, other := startWithOnlyReplica(w, 30)
+		crashing := only.Site.without(only, other)[0]
+		worker := other.openClient("single")
+		worker.declare("classic", "jobs")
+		worker.store("jobs", "a job")
+		worker.publishWithoutConfirm()
+		nextFrom(w, "the job", worker.subscribe("jobs", false)) // it prolongs the stop
+		other.wantNoLossBy("", func() {
+			defer beginStop(only)()
+			time.Sleep(time.Second)
+			crashing.Kill()
+		})
+	})
+}
+
+func TestALateStopThatMeetsABrieflySilentVoterClosesNoClient(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		stopping, kept := startWithOnlyReplica(w, 4)
+		silent := stopping.Site.without(stopping, kept)[0]
+		stopping.holdJob("")
+		client := kept.openClient("")
+		client.publishWithoutConfirm()
+		awaitStop := beginStop(stopping)
+		time.Sleep(1900 * time.Millisecond) // the job's time ends after 2 s
+		reconnect := partition(w, []string{silent.Name}, peersOf(silent))
+		time.Sleep(1200 * time.Millisecond)
+		reconnect()
+		awaitStop()
+		client.store("jobs", "another job")
+	})
+}
