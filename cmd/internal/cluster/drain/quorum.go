@@ -217,14 +217,15 @@ func dependsOn(ending []uint64, used ...uint64) bool {
 	return slices.ContainsFunc(ending, func(id uint64) bool { return id == groups.System || slices.Contains(used, id) })
 }
 
-// readmit ends the refusal of each group once the group has a quorum again, or this node has noticed that
-// the quorum is gone. In between, the node would accept a client and lose its publishes.
+// readmit ends the refusal of each group once the group has a quorum and a leader again, or this node has noticed
+// that the quorum is gone. In between, the node would accept a client and lose its publishes.
 func (s *Service) readmit(ctx context.Context, x *otherStop, refused []uint64) {
 	defer panics.Recover(s.o.Logger, panics.Task, nil)
 	for len(refused) > 0 && task.Sleep(ctx, quorumInterval) {
 		counts := s.countVoters(ctx, refused)
 		refused = slices.DeleteFunc(slices.Clone(refused), func(id uint64) bool {
-			return counts[id].keepQuorum() || (counts[id].stopping == 0 && !s.o.Groups.Registered(id))
+			restored := counts[id].keepQuorum() && s.o.Groups.Status(id).Leader != 0 // a late election would close the client
+			return restored || (counts[id].stopping == 0 && !s.o.Groups.Registered(id))
 		})
 		s.locked(func() { x.refused = refused })
 	}

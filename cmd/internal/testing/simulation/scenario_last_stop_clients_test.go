@@ -152,3 +152,25 @@ func TestALateStopThatMeetsABrieflySilentVoterClosesNoClient(t *testing.T) {
 		client.store("jobs", "another job")
 	})
 }
+
+func TestAStopsRefusalOfClientsLastsUntilTheElection(t *testing.T) {
+	// The node notices the lost quorum after three or six seconds. Each seed lets a voter return at another time.
+	RunVariants(t, 8, func(w *World) {
+		only, other := startWithOnlyReplica(w, 10)
+		for _, n := range only.Site.without(only) {
+			n.Stop()
+		}
+		time.Sleep(2*time.Second + time.Duration(w.seed)*500*time.Millisecond)
+		other.Start()
+		var client *amqp.Connection
+		w.Await("the vhost admits a client", func() (err error) {
+			client, err = only.dialAMQP("single", nil)
+			return err
+		})
+		defer hangUp(client)
+		time.Sleep(2 * noticeTime)
+		if client.IsClosed() {
+			w.Errorf("the client was admitted, and then closed for lack of a leader")
+		}
+	})
+}
