@@ -21,6 +21,8 @@ import (
 const (
 	dataGroup    = 1
 	alarmPercent = 60 // the default
+	// trafficPercent is the alarm's limit while traffic passes, because the backlog alone reaches the default.
+	trafficPercent = 85
 )
 
 // site is a cluster with a backlog, whose nodes all have the same limit of memory. Its methods
@@ -32,6 +34,9 @@ type site struct {
 	first *harness.Node
 	limit int64
 	peak  atomic.Int64 // of any node, since the last check
+	// raised is the amount by which the alarm's limit was raised since the last check. The nodes may use that much
+	// more, because a node promises only that its own work fits into the default's reserve above the alarm.
+	raised atomic.Int64
 
 	members int // at the start
 	joined  int // the highest id of a node
@@ -79,8 +84,8 @@ func anonymousMemory(pid int) int64 {
 func (s *site) checkPeak(activity string) int64 {
 	s.t.Helper()
 	peak := s.peak.Swap(0)
-	if peak > s.limit {
-		s.t.Errorf("%s: a node used %d MiB, with a limit of %d", activity, peak>>20, s.limit>>20)
+	if limit := s.limit + s.raised.Swap(0); peak > limit {
+		s.t.Errorf("%s: a node used %d MiB, with a limit of %d", activity, peak>>20, limit>>20)
 	}
 	return peak >> 20
 }
@@ -163,9 +168,10 @@ func (s *site) passTraffic() error {
 	if err := s.put("/api/policies/%2F/other", `{"pattern": "^other$", "definition": {"max-length": 1}}`); err != nil {
 		return err
 	}
+	s.raised.Store(s.limit * (trafficPercent - alarmPercent) / 100)
 	left := 150 * s.confirmed / bodyBytes
 	err := harness.Await(timeout, func(ctx context.Context) error {
-		if err := s.setAlarms(85); err != nil {
+		if err := s.setAlarms(trafficPercent); err != nil {
 			return err
 		}
 		// Each connection that is blocked and abandoned takes memory until the alarm ends.
