@@ -380,6 +380,23 @@ func (n *Node) balance() {
 	quietest.in.put(event{kind: eventCall, call: func(g *Group) { g.handTo(loads) }})
 }
 
+// relieveRemovedLeaders asks for the leadership of the groups whose leader was removed from the cluster, but not yet
+// from the group. The nodes without a replica refuse that leader's connections, so they could not use the group.
+// The leader itself may never learn of its removal.
+func (n *Node) relieveRemovedLeaders() {
+	removed := n.cluster.Load().members.removed
+	if len(removed) == 0 || slices.Contains(removed, n.opts.NodeID) {
+		return
+	}
+	for _, g := range n.all() {
+		if s := g.Status(); slices.Contains(removed, s.Leader) && slices.Contains(s.Voters, n.opts.NodeID) {
+			n.spawn(func(ctx context.Context) {
+				_, _ = n.askOnce(ctx, g, request{verb: verbTransfer, node: n.opts.NodeID}) // the next round repeats it
+			})
+		}
+	}
+}
+
 // transferTargets returns the followers that may take over the leadership: voters that answer
 // heartbeats. A transfer to a dead node would block proposals for an election timeout.
 func (g *Group) transferTargets() []progress {

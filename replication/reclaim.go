@@ -156,6 +156,7 @@ func (k *keeper) round(ctx context.Context) {
 	if err := k.n.holds.save(false); err != nil {
 		k.n.logger.Warn("cannot save log retention: after a restart a standby may need a new initial snapshot", "error", err)
 	}
+	k.n.relieveRemovedLeaders()
 	if k.n.mono()-k.balanced > balanceTicks*k.n.opts.TickInterval {
 		k.balanced = k.n.mono()
 		k.n.balance()

@@ -1,7 +1,9 @@
 package simulation
 
 import (
+	"context"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,7 +15,22 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/witness"
 	"github.com/understudy-mq/understudy/interop/checker"
 	"github.com/understudy-mq/understudy/interop/load"
+	"github.com/understudy-mq/understudy/replication"
 )
+
+func TestAnInterruptedRemovalOfALeaderLeavesItsGroupUsableAtAllNodes(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		s := startSiteOfGroups(w, 5, 1)
+		s.Nodes[0].awaitLayout(threeAmong(s.Nodes))
+		g := awaitGroup(w, 1)
+		remote := s.Nodes[slices.IndexFunc(s.Nodes, func(n *Node) bool { return !slices.Contains(g.Voters, n.Config.NodeID) })]
+		s.Nodes[g.Leader-1].leaving.Store(true)
+		// A removal begins with the system group.
+		w.Must("remove the leader", remote.process.started.Load().Groups().Node().Change(context.Background(), 0, replication.Remove, g.Leader, ""))
+		time.Sleep(3 * noticeTime)
+		remote.storeWork(1)
+	})
+}
 
 func TestClientsOfAProxyNoticeNoRestartOfAnotherNode(t *testing.T) {
 	Run(t, 1, func(w *World) {
