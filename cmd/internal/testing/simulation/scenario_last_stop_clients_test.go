@@ -109,9 +109,9 @@ func TestAStopThatEndsAQuorumLeavesClientsThreeSecondsForTheirAnswer(t *testing.
 	Run(t, 1, func(w *World) {
 		only, other := startWithOnlyReplica(w, 10)
 		only.holdJob("single")
-		deaf, err := only.dialLate("single", 4*time.Second)
+		late, err := only.dialLate("single", 4*time.Second)
 		w.Must("connect", err)
-		w.Cleanup(func() { hangUp(deaf) })
+		w.Cleanup(func() { hangUp(late) })
 		slowly := func(n *Node, vhost string) (func(string) error, func(), error) {
 			return openUnconfirmedOn(n.dialLate(vhost, 2700*time.Millisecond))
 		}
