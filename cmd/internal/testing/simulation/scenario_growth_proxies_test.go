@@ -26,7 +26,8 @@ func TestAnInterruptedRemovalOfALeaderLeavesItsGroupUsableAtAllNodes(t *testing.
 		remote := s.Nodes[slices.IndexFunc(s.Nodes, func(n *Node) bool { return !slices.Contains(g.Voters, n.Config.NodeID) })]
 		s.Nodes[g.Leader-1].leaving.Store(true)
 		// A removal begins with the system group.
-		w.Must("remove the leader", remote.process.started.Load().Groups().Node().Change(context.Background(), 0, replication.Remove, g.Leader, ""))
+		raft := remote.process.started.Load().Groups().Node()
+		w.Must("remove the leader", raft.Change(context.Background(), 0, replication.Remove, g.Leader, ""))
 		time.Sleep(3 * noticeTime)
 		remote.storeWork(1)
 	})
