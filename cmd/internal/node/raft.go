@@ -85,11 +85,7 @@ func (n *Node) startRaft(listen string) error {
 		Summary:    n.groups.Summarize,
 		Answer:     n.groups.Peers().Answer,
 		Inquired:   n.inquired(),
-		Leaving: func(ctx context.Context) {
-			if n.draining.Load() {
-				n.drain.FinishStop(ctx)
-			}
-		},
+		Leaving:    n.finishDrain,
 	}
 	if n.o.TuneRaft != nil {
 		n.o.TuneRaft(&o)

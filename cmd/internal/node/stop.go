@@ -32,6 +32,13 @@ func (n *Node) Stop(ctx context.Context) error {
 	}
 }
 
+// finishDrain runs just before the node leaves its groups. A failed start and the offline tools have begun no drain.
+func (n *Node) finishDrain(ctx context.Context) {
+	if n.draining.Load() {
+		n.drain.FinishStop(ctx)
+	}
+}
+
 // onClose registers a cleanup function that runs when the node closes.
 func (n *Node) onClose(f func() error) {
 	n.closers = append(n.closers, func(context.Context) error { return f() })

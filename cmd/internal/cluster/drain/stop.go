@@ -85,7 +85,7 @@ func (s *Service) FinishStop(ctx context.Context) {
 }
 
 // awaitOtherNodes tells the other nodes of this node's stop, and waits until they have drained the
-// clients that depend on it. A node that registers again is told again, because it has new clients.
+// clients that depend on it. A new incarnation of a node gets its own notice, because it has new clients.
 func (s *Service) awaitOtherNodes(ctx context.Context) {
 	s.stopping.Store(true)      // before the others are told, so that two nodes that stop together do not count on each other
 	if s.o.Groups.IsStandby() { // its clients have no sessions
