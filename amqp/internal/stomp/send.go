@@ -32,12 +32,15 @@ func (r *receiver) send(f *frame) *fault {
 	if why := r.intake.CheckProperties(properties); why != nil {
 		return refusal(why.Code, "%s", why.Text)
 	}
-	switch done := receiptOf(f); {
+	done := receiptOf(f)
+	if done == nil { // also in a transaction, whose COMMIT may have no receipt either
+		r.conn.Status().NoteUnconfirmed()
+	}
+	switch {
 	case t == nil:
 		r.replies.expect(confirmed, done)
 		if done == nil {
 			r.session.Presettled()
-			r.conn.Status().NoteUnconfirmed()
 		}
 	case done != nil:
 		if err := r.checkTransacted(); err != nil {

@@ -34,12 +34,12 @@ func onceBy(open eventsOpener) onePublish {
 	}
 }
 
-func onceBySTOMP(headers ...string) onePublish {
+func onceBySTOMP(frames ...stomptest.Frame) onePublish {
 	return func(n *Node) {
 		client := stomptest.On(n.socketTo(stompPort))
 		_, err := client.Connect("login:"+user, "passcode:"+password, "host:single")
 		n.world.Must("connect", err)
-		n.world.Must("publish", client.Post(stomptest.Send("/topic/events", "an event", headers...)))
+		n.world.Must("publish", client.Post(frames...))
 	}
 }
 
@@ -60,12 +60,18 @@ func TestAStopThatEndsAQuorumClosesOnlyPublishersWithoutConfirms(t *testing.T) {
 		publish onePublish
 		stays   bool
 	}
+	send := func(headers ...string) stomptest.Frame {
+		return stomptest.Send("/topic/events", "an event", headers...)
+	}
+	const transaction = "transaction:t"
+	begin, commit := stomptest.New("BEGIN", transaction), stomptest.New("COMMIT", transaction)
 	runCases(t, map[string]client{
 		"AMQP 0-9-1 without confirms": {onceBy((*Node).openUnconfirmed), false},
 		"AMQP 0-9-1 with confirms":    {func(n *Node) { n.openClient("single").store("events", "an event") }, true},
 		"AMQP 1.0, pre-settled":       {onceBy((*Node).openPresettled), false},
-		"STOMP without a receipt":     {onceBySTOMP(), false},
-		"STOMP with a receipt":        {onceBySTOMP("receipt:1"), true},
+		"STOMP without a receipt":     {onceBySTOMP(send()), false},
+		"STOMP in a transaction":      {onceBySTOMP(begin, send(transaction), commit), false},
+		"STOMP with a receipt":        {onceBySTOMP(send("receipt:1")), true},
 		"MQTT at QoS 0":               {onceByMQTT(0), false},
 		"MQTT at QoS 1":               {onceByMQTT(1), true},
 	}, func(w *World, c client) {
