@@ -35,6 +35,10 @@ const (
 	// awaits the checkpoint that the next write triggers, and followerLagBytes for followers. The last
 	// may be half empty, because large entries are not split. A log that leaks has hundreds.
 	segmentsLeft = 2 + 2*followerLagBytes/segmentBytes
+	// From longLog segments on, each set of clients waits for crewPause. A segment's header lists all older
+	// segments. On a fast host, the standby's retention would otherwise leave the tiny segments no room for entries.
+	longLog   = 800
+	crewPause = 500 * time.Millisecond
 )
 
 // TestClusterLivesThroughAllFaultsAtOnce runs clients and a standby while nodes lose power,
@@ -159,6 +163,9 @@ func (l *life) load() (stop func() error) {
 			if err = l.someRegistered(); err != nil {
 				break
 			}
+			if l.hasLongLog() {
+				time.Sleep(crewPause)
+			}
 			l.number += 100
 			var steps atomic.Int64
 			err = crew(l.ctx, l.cluster, l.cutter, l.seed, l.number, func() bool { return over.Load() || steps.Add(1) > stepsOfACrew })
@@ -169,6 +176,10 @@ func (l *life) load() (stop func() error) {
 		over.Store(true)
 		return <-done
 	}
+}
+
+func (l *life) hasLongLog() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(l.running())), func(n *node) bool { return n.raft.Stats().Segments > longLog })
 }
 
 // someRegistered waits until some node can serve clients.
@@ -207,7 +218,6 @@ func (l *life) someNode(but uint64) *node {
 func (l *life) drained() error {
 	for id, n := range l.nodes {
 		l.met["contents moved"].Add(n.evacuated.Load())
-		n.raft.Unhold(standbyName)
 		if id != 1 {
 			continue
 		}
@@ -219,9 +229,10 @@ func (l *life) drained() error {
 	}
 	for id, n := range l.nodes {
 		if err := waitFor(fmt.Sprintf("node %d gives its log back", id), func() bool {
+			n.raft.Unhold(standbyName) // each time, because another node's late report of the standby renews the retention
 			return n.live() == 0 && n.raft.Stats().Segments <= segmentsLeft
 		}); err != nil {
-			return fmt.Errorf("%w: %d live contents, %+v", err, n.live(), n.raft.Stats())
+			return fmt.Errorf("%w: %d live contents, %+v, retention %+v", err, n.live(), n.raft.Stats(), n.raft.Holds())
 		}
 	}
 	return l.agree()
