@@ -11,7 +11,6 @@ import (
 	"github.com/understudy-mq/understudy/amqp"
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
-	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -60,7 +59,7 @@ func New(o Options) *Service {
 	s := &Service{o: o, shares: map[string]*share{}, otherStops: map[string]*otherStop{}}
 	stepMethod.Serve(o.Groups.Peers(), s.takeStep)
 	noticeMethod.ServeFrom(o.Groups.Peers(), s.takeNotice)
-	stoppingMethod.Serve(o.Groups.Peers(), func(peer.None) bool { return s.stopping.Load() })
+	voterMethod.Serve(o.Groups.Peers(), s.voterState)
 	return s
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
-	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -99,7 +98,7 @@ func (s *Service) beginOtherStop(node uint64, q stopNotice) *otherStop {
 	})
 	go func() {
 		defer panics.Recover(s.o.Logger, panics.Task, nil)
-		defer s.locked(func() { x.progress = stopProgress{JobsDone: true, Closed: true} })
+		defer s.locked(func() { x.progress.JobsDone, x.progress.Closed = true, true })
 		incarnation := s.incarnationOf(node)
 		s.locked(func() { x.incarnation = incarnation })
 		if ending := s.endingGroups(ctx, node); len(ending) > 0 {
@@ -115,63 +114,40 @@ func (s *Service) locked(change func()) {
 	change()
 }
 
-// voters counts the voters of a Raft group. Those that are neither staying nor stopping do not answer.
-type voters struct{ all, staying, stopping int }
-
-func (v voters) keepQuorum() bool { return v.staying > v.all/2 }
-
-// loseQuorum reports whether the group has a quorum only until the stopping voters are gone. A group that
-// has none already cannot be drained, and the attempt would only delay the stop.
-func (v voters) loseQuorum() bool { return !v.keepQuorum() && v.staying+v.stopping > v.all/2 }
-
-// countVoters asks the voters of the given groups whether they are stopping.
-func (s *Service) countVoters(ctx context.Context, ids []uint64) map[uint64]voters {
-	members := map[uint64][]uint64{}
-	var nodes []uint64
-	for _, id := range ids {
-		members[id] = s.o.Groups.Status(id).Voters
-		nodes = append(nodes, members[id]...)
-	}
-	slices.Sort(nodes)
-	stopping, failed := stoppingMethod.CallAll(ctx, s.o.Groups.Peers(), slices.Compact(nodes), peer.None{})
-	counts := map[uint64]voters{}
-	for _, id := range ids {
-		count := voters{all: len(members[id])}
-		for _, node := range members[id] {
-			if stopping[node] {
-				count.stopping++
-			} else if err := failed[node]; err == nil || errors.Is(err, peer.ErrUnknownMethod) {
-				count.staying++
-			}
+// refusedFor returns the groups that are refused because of an earlier notice of a node.
+func (s *Service) refusedFor(node uint64) (refused []uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, x := range s.otherStops {
+		if x.node == node {
+			refused = append(refused, x.refused...)
 		}
-		counts[id] = count
 	}
-	return counts
+	slices.Sort(refused)
+	return slices.Compact(refused)
 }
 
 // endingGroups returns the groups that the stops in progress leave without a quorum. This node counts the voters
 // itself, because a limping node reaches none, and would have every client closed. It counts twice, because
-// a voter that misses one request may only have stalled. Groups that an earlier notice of the node has drained are omitted.
+// a voter that misses one request may only have stalled. Groups that are still refused need no count.
 func (s *Service) endingGroups(ctx context.Context, node uint64) []uint64 {
-	ending := slices.Clone(s.o.Groups.All())
-	s.locked(func() {
-		for _, x := range s.otherStops {
-			ending = slices.DeleteFunc(ending, func(id uint64) bool { return x.node == node && slices.Contains(x.refused, id) })
-		}
-	})
+	refused := s.refusedFor(node)
+	ending := slices.DeleteFunc(slices.Clone(s.o.Groups.All()), func(id uint64) bool { return slices.Contains(refused, id) })
 	for range 2 {
 		limited, cancel := context.WithTimeout(ctx, countTimeout)
 		counts := s.countVoters(limited, ending)
 		cancel()
 		ending = slices.DeleteFunc(ending, func(id uint64) bool { return !counts[id].loseQuorum() })
 	}
-	return ending
+	if len(ending) > 0 {
+		s.o.Logger.Info("closing the publishers without confirms of Raft groups that lose their quorum by a node's stop", "groups", ending)
+	}
+	return append(ending, refused...)
 }
 
 // drainGroups drains this node's clients of the given groups. It closes them once jobs has ended, or the time
 // for jobs. Most of the time is kept for the close, because only the close saves the last publishes.
 func (s *Service) drainGroups(ctx, jobs context.Context, x *otherStop, ending []uint64) {
-	s.o.Logger.Info("closing the publishers without confirms of Raft groups that lose their quorum by a node's stop", "groups", ending)
 	affected := s.clientsAtRisk(ending)
 	left := time.Until(x.until)
 	jobsUntil := time.Now().Add(min(s.JobTime(), left/3, left-closeTime))
@@ -180,8 +156,12 @@ func (s *Service) drainGroups(ctx, jobs context.Context, x *otherStop, ending []
 	task.Sleep(jobs, time.Until(jobsUntil))
 	s.locked(func() { x.refused = ending })
 	go s.readmit(ctx, x, ending)
+	closing := affected()
+	// Refused logins do not count, or clients that keep reconnecting would prolong the stop.
+	hadClients := slices.ContainsFunc(closing, func(c *endpoint.Conn) bool { return c.Session() != nil && !c.Ending() })
+	s.locked(func() { x.progress.HadClients = hadClients })
 	// There is no further time for jobs, because a long refusal would outlast the leases of sidecars that must resume.
-	s.disconnect(ctx, affected(), endpoint.Disconnection{Why: session.Error{Text: quorumReason}, ConfirmWait: min(confirmWait, left/6)})
+	s.disconnect(ctx, closing, endpoint.Disconnection{Why: session.Error{Text: quorumReason}, ConfirmWait: min(confirmWait, left/6)})
 }
 
 // clientsAtRisk returns a function that lists the connections that could lose publishes with the given groups. Other clients
@@ -225,7 +205,7 @@ func (s *Service) readmit(ctx context.Context, x *otherStop, refused []uint64) {
 		counts := s.countVoters(ctx, refused)
 		refused = slices.DeleteFunc(slices.Clone(refused), func(id uint64) bool {
 			restored := counts[id].keepQuorum() && s.o.Groups.Status(id).Leader != 0 // a late election would close the client
-			return restored || (counts[id].stopping == 0 && !s.o.Groups.Registered(id))
+			return restored || (!counts[id].affected && !s.o.Groups.Registered(id))
 		})
 		s.locked(func() { x.refused = refused })
 	}

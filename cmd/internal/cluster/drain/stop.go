@@ -28,6 +28,8 @@ type stopNotice struct {
 type stopProgress struct {
 	JobsDone bool `json:"jobs_done"`
 	Closed   bool `json:"closed"`
+	// HadClients is set if the node had to close a client for this notice.
+	HadClients bool `json:"had_clients"`
 }
 
 // ownStop is the state of this node's stop. One goroutine at a time uses it.
@@ -35,13 +37,10 @@ type ownStop struct {
 	until time.Time // the other nodes get no more time
 	// The incarnation in which each node was told of the stop, and in which it has finished its part.
 	told, finished map[uint64]uint64
+	hadClients     bool // another node has closed a client in the current round of notices
 }
 
-var (
-	noticeMethod = peer.Method[stopNotice, stopProgress]{Name: "stop-notice"}
-	// stoppingMethod reports whether a node is about to exit.
-	stoppingMethod = peer.Method[peer.None, bool]{Name: "stopping"}
-)
+var noticeMethod = peer.Method[stopNotice, stopProgress]{Name: "stop-notice"}
 
 // Stop drains and closes all clients of a node that stops, and the other nodes' clients that cannot do
 // without it. It leaves a tenth of the time of ctx for the rest of the stop.
@@ -74,14 +73,18 @@ func (s *Service) Stop(ctx context.Context, reason string) error {
 }
 
 // FinishStop follows Stop, just before the node leaves its groups, and has the other nodes judge the quorums again.
-// Seconds can pass between the two, in which another voter can fail, or a restarted node can admit clients.
+// Seconds can pass between the two, in which a voter can fail, a restarted node can admit clients, or a client can
+// begin to publish. A close can take seconds too, so the notice is repeated until no node has a client to close.
 func (s *Service) FinishStop(ctx context.Context) {
 	ctx, cancel := context.WithDeadline(ctx, s.own.until)
 	defer cancel()
-	for node := range s.own.finished {
-		delete(s.own.told, node)
+	for again := true; again; again = s.own.hadClients {
+		s.own.hadClients = false
+		for node := range s.own.finished {
+			delete(s.own.told, node)
+		}
+		s.awaitOtherNodes(ctx)
 	}
-	s.awaitOtherNodes(ctx)
 }
 
 // awaitOtherNodes tells the other nodes of this node's stop, and waits until they have drained the
@@ -125,6 +128,7 @@ func (s *Service) tellNodes(ctx context.Context, waiting []uint64) {
 		waiting = slices.DeleteFunc(waiting, func(node uint64) bool {
 			if progress[node].Closed {
 				s.own.finished[node] = s.own.told[node]
+				s.own.hadClients = s.own.hadClients || progress[node].HadClients
 			}
 			return progress[node].Closed || !slices.Contains(serving, node) || !s.mayStillAnswer(node, failed[node])
 		})

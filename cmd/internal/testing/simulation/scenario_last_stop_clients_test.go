@@ -90,6 +90,39 @@ func TestAStopThatEndsAQuorumClosesOnlyPublishersWithoutConfirms(t *testing.T) {
 	})
 }
 
+func TestAStopThatEndsAQuorumClosesClientsThatBeginToPublishBeforeTheExit(t *testing.T) {
+	// The close of each slow client takes lag, in which the next client begins to publish.
+	const lag = 2 * time.Second
+	runCases(t, map[string]int{"during the first close": 1, "during the second close": 2}, func(w *World, slowClients int) {
+		only, other := startWithOnlyReplica(w, 30)
+		var slow []scriptedClient
+		for range slowClients {
+			conn, err := other.dialLate("single", lag)
+			w.Must("connect", err)
+			w.Cleanup(func() { hangUp(conn) })
+			ch, err := conn.Channel()
+			w.Must("open a channel", err)
+			slow = append(slow, scriptedClient{ch, conn, w})
+		}
+		begin := make(chan struct{})
+		openEarly := func(n *Node, vhost string) (func(string) error, func(), error) {
+			defer func() { <-begin }()
+			return n.openUnconfirmed(vhost)
+		}
+		other.wantNoLossOf(openEarly, "single", func() {
+			for i, c := range slow {
+				w.Must("publish", c.Publish("", "nowhere", false, false, amqp.Publishing{}))
+				time.Sleep(lag / 2)
+				if i == 0 {
+					defer beginStop(only)()
+				}
+				time.Sleep(lag / 2)
+			}
+			close(begin)
+		})
+	})
+}
+
 // lateConn delays each read's result.
 type lateConn struct {
 	net.Conn

@@ -88,6 +88,35 @@ func TestAStopThatEndsAQuorumLosesNoUnconfirmedPublishWhateverElseHappens(t *tes
 	})
 }
 
+func TestAStopDoesNotCountOnAVoterThatOnlyTheStoppingNodeReaches(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		s := startSiteOfGroups(w, 3, 1)
+		kept, stopping, third := s.Nodes[0], s.Nodes[1], s.Nodes[2]
+		reconnect := partition(w, []string{kept.Name}, []string{third.Name})
+		time.Sleep(3 * noticeTime)
+		kept.wantNoLossBy("", func() {
+			stopping.Stop()
+			time.Sleep(3 * noticeTime)
+			reconnect()
+		})
+	})
+}
+
+func TestAStopDoesNotCountOnAVoterWithAnEmptyDisk(t *testing.T) {
+	// Each seed gives the voter more time to ask the others what it has lost.
+	RunVariants(t, 4, func(w *World) {
+		s := startSiteOfGroups(w, 3, 1)
+		kept, stopping, third := s.Nodes[0], s.Nodes[1], s.Nodes[2]
+		third.Stop()
+		third.replaceDisk()
+		kept.wantNoLossBy("", func() {
+			third.Start()
+			time.Sleep(time.Duration(w.seed) * 50 * time.Millisecond)
+			stopping.Stop()
+		})
+	})
+}
+
 func TestAStopThatEndsAQuorumLosesNoPresettledMessage(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		only, other := startWithOnlyReplica(w, 30)
