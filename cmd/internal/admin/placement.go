@@ -17,7 +17,7 @@ type Placement interface {
 	StartMove(ctx context.Context, by string, m api.NewMove) error
 	CancelMove(ctx context.Context, by string, group uint64) error
 	AddGroups(ctx context.Context, by string, g api.NewGroups) error
-	// Drain returns the progress of a node's drain. It fails if the node is not a member.
+	// Drain returns the progress of a node's drain. Errors: api.NotFound, api.Unavailable.
 	Drain(ctx context.Context, id uint64) (api.Drain, error)
 	SetDraining(ctx context.Context, by string, id uint64, draining bool) error
 	DrainReplaced(ctx context.Context, by string, id, successor uint64) error
@@ -72,9 +72,12 @@ func (h *Handler) drain(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
-	if d, err := h.o.Placement.Drain(r.Context(), id); err != nil {
+	switch d, err := h.o.Placement.Drain(r.Context(), id); {
+	case errors.As(err, new(api.Unavailable)):
+		done(w, err)
+	case err != nil:
 		notFound(w, r)
-	} else {
+	default:
 		answer(w, http.StatusOK, d)
 	}
 }

@@ -30,13 +30,9 @@ type Placement struct {
 // Placement returns the moves of replicas and leaders that are in progress or planned.
 func (p *Placement) Placement(ctx context.Context) api.Placement { return p.mover.Placement(ctx) }
 
-// Drain returns the progress of a node's drain. Errors: api.NotFound.
+// Drain returns the progress of a node's drain. Errors: api.NotFound, api.Unavailable.
 func (p *Placement) Drain(ctx context.Context, id uint64) (api.Drain, error) {
-	d, err := p.mover.Drain(ctx, id)
-	if err != nil {
-		return d, api.NotFound{Err: err}
-	}
-	return d, nil
+	return p.mover.Drain(ctx, id)
 }
 
 // SetBalance turns balancing on or off.

@@ -3,6 +3,7 @@ package mover
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
@@ -112,11 +113,21 @@ func limitOf(c placement.Cluster, planned placement.Move) string {
 	return ""
 }
 
+// drainReadTimeout limits the wait for the current state of a drain.
+const drainReadTimeout = 3 * time.Second
+
 // Drain returns the progress of a node's drain: its remaining leaderships, replicas, moves and
-// clients. It queries the other nodes.
+// clients. It queries the other nodes. Errors: api.NotFound, api.Unavailable.
 func (s *Service) Drain(ctx context.Context, id uint64) (api.Drain, error) {
 	if !slices.Contains(s.set.Members(), id) {
-		return api.Drain{}, notMember(id)
+		return api.Drain{}, api.NotFound{Err: notMember(id)}
+	}
+	if !s.read().Nodes[id].Draining { // a lagging replica would otherwise report a running drain as cancelled
+		limited, cancel := context.WithTimeout(ctx, drainReadTimeout)
+		defer cancel()
+		if s.catchUp(limited, groups.System) != nil {
+			return api.Drain{}, api.Unavailable{Err: s.set.NotServing(groups.System)}
+		}
 	}
 	reports, v := s.poll(ctx), s.read()
 	d := api.Drain{Node: id, Draining: v.Nodes[id].Draining, Clients: reports[id].Clients, Leads: []uint64{}, Replicas: []uint64{}}

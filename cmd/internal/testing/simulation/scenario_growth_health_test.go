@@ -63,6 +63,19 @@ func TestHealthKnowsEachGroupsQuorumProxiesRulesAndDrains(t *testing.T) {
 	})
 }
 
+func TestANodeThatLagsDoesNotReportARunningDrainAsEnded(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		s := startSiteOfGroups(w, 5, 1)
+		s.Nodes[0].awaitLayout(threeAmong(s.Nodes))
+		lagging, path := s.Nodes[4], memberPath(s.Nodes[3])+"/drain"
+		reconnect := partition(w, []string{lagging.Name}, peersOf(lagging))
+		s.Nodes[0].awaitSubmit(http.MethodPost, path, "")
+		w.Must("the drain's state is unknown", lagging.shows(path, false))
+		reconnect()
+		lagging.awaitText(path, `"draining":true`)
+	})
+}
+
 // sumOf returns the sum of a metric over the site's running nodes.
 func (s *Site) sumOf(metric string) (sum float64) {
 	for _, n := range s.Running() {
