@@ -82,10 +82,7 @@ func (b *backlog) addStandby() (finish func()) {
 	n.Config.LinkTokenFile = n.Config.LinkFenceTokenFile
 	n.Start()
 	return func() {
-		b.AwaitReady()
-		// During the load, a flush can have to wait until a compaction has freed its input. No log is written yet.
-		const repeatsMax = 3
-		b.loadRefusals[n] = min(n.disk.Refusals(), repeatsMax)
+		b.awaitSnapshot(n)
 		linkedSites{b.World, b.site, standby}.awaitCaughtUp()
 	}
 }
@@ -137,7 +134,15 @@ func (b *backlog) outrunFollower() (finish func()) {
 	n.Stop()
 	b.passTraffic()
 	n.Start()
-	return b.AwaitReady
+	return func() { b.awaitSnapshot(n) }
+}
+
+// awaitSnapshot waits until a node has loaded its snapshot. During the load, a flush can have to wait for up to a
+// second, until a compaction has freed its input.
+func (b *backlog) awaitSnapshot(n *Node) {
+	const repeatsMax = 10
+	b.AwaitReady()
+	b.loadRefusals[n] = min(n.disk.Refusals(), repeatsMax)
 }
 
 // passTraffic ends the alarm by consuming a third, and passes a whole disk's size beside the rest.

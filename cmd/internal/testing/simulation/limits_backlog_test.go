@@ -71,7 +71,7 @@ type backlog struct {
 	filled   time.Time    // when the last message enters its queue
 	backups  *backupStore // nil until backups are on
 
-	loadRefusals map[*Node]int // the writes that a standby has repeated while it loaded its snapshot
+	loadRefusals map[*Node]int // the writes that a node has repeated while it loaded its snapshot
 }
 
 // client connects to the first node. The caller hangs up.
@@ -165,10 +165,10 @@ func (b *backlog) add(c scriptedClient, bytes int) {
 func (b *backlog) fill(percent int) {
 	c := b.client()
 	defer hangUp(c.conn)
-	n := b.site.Nodes[0]
-	floor := n.Config.Alarms().DiskBytes(alarm.Reading{DiskTotal: limitedBytes})
+	floor := b.site.Nodes[0].Config.Alarms().DiskBytes(alarm.Reading{DiskTotal: limitedBytes})
+	isLow := func(n *Node) bool { return n.diskUsage().AvailBytes < floor+limitedBytes/30 }
 	for alarms := 0; alarms < 15 && b.percent() < percent; {
-		if n.diskUsage().AvailBytes < floor+limitedBytes/30 {
+		if slices.ContainsFunc(b.site.Nodes, isLow) {
 			time.Sleep(600 * time.Millisecond) // the nodes evaluate their alarms
 			if slices.ContainsFunc(b.site.Nodes, (*Node).reportsAlarm) {
 				alarms++
