@@ -161,6 +161,8 @@ type Conn struct {
 	answered atomic.Int64 // time.Duration from since to the last answer to a request
 	received atomic.Uint64
 
+	submitting atomic.Bool // the reader is passing input to the session, which may make it wait
+
 	published atomic.Uint64 // messages of all its sessions
 	sent      atomic.Uint64
 

@@ -35,6 +35,7 @@ type departure struct {
 	Disconnection
 	sessions []*session.Session // those that defer their detach; belongs to the reading goroutine
 	stored   chan struct{}      // closed when the socket is closed, and the wait for the log is over
+	cancel   context.CancelFunc // ends the wait for settlements
 }
 
 // AwaitJobs pauses deliveries as pause says. It returns when the client has settled its deliveries from
@@ -57,15 +58,20 @@ func (c *Conn) Disconnect(ctx context.Context, how Disconnection) {
 		c.CloseWith(how.Why)
 		return
 	}
+	jobs, endJobs := context.WithCancel(ctx)
+	defer endJobs()
 	c.mu.Lock()
-	first := !c.left && c.departure.CompareAndSwap(nil, &departure{Disconnection: how, stored: make(chan struct{})})
+	first := !c.left && c.departure.CompareAndSwap(nil, &departure{Disconnection: how, stored: make(chan struct{}), cancel: endJobs})
 	c.mu.Unlock()
 	d := c.departure.Load()
 	if d == nil {
 		return
 	}
+	// The earliest deadline of all callers counts. Otherwise the close could come after the quorum has ended.
+	deadline := time.AfterFunc(max(time.Until(how.JobsUntil), lastJobsWait), d.cancel)
+	defer deadline.Stop()
 	if first {
-		c.awaitLastJobs(ctx, d.JobsUntil)
+		c.awaitLastJobs(jobs)
 		c.awaitConfirms(ctx, d)
 		c.BeginParting(&d.Why)
 	}
@@ -75,23 +81,22 @@ func (c *Conn) Disconnect(ctx context.Context, how Disconnection) {
 	}
 }
 
-// MayPublishUnconfirmed reports whether the client has ever published without awaiting the result, or has
-// blocked publishes. Such a client can lose messages unless Disconnect closes it.
-func (c *Conn) MayPublishUnconfirmed() bool {
-	return c.status.unconfirmed.Load() || c.status.Blocked.Load()
-}
+// MayPublishUnconfirmed reports whether the client has ever published without awaiting the result, even if
+// that publish is still blocked. Such a client can lose messages unless Disconnect closes it.
+func (c *Conn) MayPublishUnconfirmed() bool { return c.status.unconfirmed.Load() }
 
 // BeginParting sends a close frame at once. The publishes and settlements before the client's answer are still taken.
 func (c *Conn) BeginParting(why *session.Error) {
 	c.closedFor.CompareAndSwap(nil, why)
 	c.status.Parting.Store(!c.Ending())
+	if c.departure.Load() != nil {
+		c.expireParting()
+	}
 	c.out.Notify(c.protocol.Close(why))
 	c.expire()
 }
 
-func (c *Conn) awaitLastJobs(ctx context.Context, until time.Time) {
-	ctx, cancel := context.WithTimeout(ctx, max(time.Until(until), lastJobsWait))
-	defer cancel()
+func (c *Conn) awaitLastJobs(ctx context.Context) {
 	jobs := c.countJobs(ctx, entry.PauseAll)
 	if jobs.AutoAck {
 		task.Sleep(ctx, lastJobsWait)

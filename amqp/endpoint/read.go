@@ -42,6 +42,7 @@ func (c *Conn) read() error {
 			if intake := c.protocol.Intake; intake != nil && intake.Closing() {
 				intake.Count(n)
 			}
+			c.submitting.Store(true) // burst clears it
 			taken := receiver.Input(in.octets())
 			in.taken(taken)
 			if taken > 0 {
@@ -92,7 +93,10 @@ func (c *Conn) follow(plan pacing.Plan) {
 func (c *Conn) burst() {
 	receiver := c.protocol.Receiver
 	for {
-		if err := receiver.Flush(); err != nil {
+		c.submitting.Store(true)
+		err := receiver.Flush()
+		c.submitting.Store(false)
+		if err != nil {
 			c.Close("node cannot accept commands: " + err.Error()) // a session that has ended may have sent its own reason first
 		}
 		if receiver.Finished() || c.Ending() {

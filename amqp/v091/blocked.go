@@ -59,6 +59,7 @@ func (r *receiver) keepBack(ch *channel, f *wire.Frame) bool {
 	if id := exact.CountsAs(frameMethod(f)); f.Type != wire.FrameMethod || id == wire.IDBasicPublish || id == wire.IDTxCommit {
 		b.publishes = true
 		ch.withholdsPublish = true
+		r.notePublish(ch)
 	}
 	b.settles = b.settles || followsPublish
 	r.keep(ch, wire.End(append(wire.Begin(b.frames, f.Type, f.Channel), f.Payload...), len(b.frames)))

@@ -213,6 +213,13 @@ func (r *receiver) received(a *assembly, n uint64) {
 	r.shared.Owes(a.size - a.received)
 }
 
+// notePublish records a publish whose result the client will not learn.
+func (r *receiver) notePublish(ch *channel) {
+	if !ch.confirming && !ch.transacted {
+		r.shared.NoteUnconfirmed()
+	}
+}
+
 func (r *receiver) finishPublish(ch *channel, body []byte) {
 	a := &ch.content
 	key := int(a.exchange) + int(a.key)
@@ -223,9 +230,7 @@ func (r *receiver) finishPublish(ch *channel, body []byte) {
 	rec.Exchange = a.names[:a.exchange]
 	rec.RoutingKey = a.names[a.exchange:key]
 	rec.Properties = a.names[key:]
-	if !ch.confirming {
-		r.shared.NoteUnconfirmed()
-	}
+	r.notePublish(ch)
 	r.session.Publish(ch.number, a.mandatory, a.inPieces, rec)
 	*rec = message.Record{}
 	r.content.drop(a)

@@ -76,6 +76,9 @@ func (r *receiver) packet(b []byte, header int) *wire.Error {
 	case wire.Publish:
 		const qosBits = 6
 		if confirmed := b[0]&qosBits != 0; r.blocked != nil || r.intake.Withholds(confirmed) {
+			if !confirmed {
+				r.Status().NoteUnconfirmed()
+			}
 			r.withhold(b, r.intake.Closing() && !confirmed)
 			return nil
 		}

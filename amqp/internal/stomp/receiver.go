@@ -168,6 +168,9 @@ func (r *receiver) mustWait(f *frame) bool {
 	}
 	waits := r.intake.Withholds(r.intake.Closing() && f.has("receipt"))
 	r.conn.Status().Blocked.Store(waits)
+	if waits && !f.has("receipt") {
+		r.conn.Status().NoteUnconfirmed()
+	}
 	return waits
 }
 

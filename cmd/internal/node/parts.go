@@ -155,7 +155,7 @@ func (n *Node) newBroker() *session.Broker {
 func (n *Node) openSite() error {
 	n.pairing = newPairing(n)
 	n.drain = drain.New(drain.Options{
-		Groups: n.groups, Logger: n.log, VhostHome: n.VhostHome,
+		Groups: n.groups, Logger: n.log, VhostHome: n.VhostHome, Stopping: n.draining.Load,
 		StopTime: func() time.Duration { return n.o.Live.Now().Drain() },
 	})
 	n.sitemap = newSitemap(n)

@@ -28,16 +28,22 @@ func newRelocator(n *Node) *relocate.Service {
 
 // awaitMove implements session.Options.AwaitVhost.
 func (n *Node) awaitMove(ctx context.Context, name string) {
-	for waited := time.Duration(0); waited < moveWait && ctx.Err() == nil; waited += movePoll {
-		if v, _ := n.accounts.Vhost(name); !v.Relocation.Halted || n.drain.Admit(name) {
-			return
-		}
+	holdClient(ctx, func() bool {
+		v, _ := n.accounts.Vhost(name)
+		return !v.Relocation.Halted || n.drain.Admit(name)
+	})
+}
+
+// holdClient waits until a new client may enter, for at most moveWait.
+func holdClient(ctx context.Context, mayEnter func() bool) {
+	for waited := time.Duration(0); waited < moveWait && ctx.Err() == nil && !mayEnter(); waited += movePoll {
 		time.Sleep(movePoll)
 	}
 }
 
 // checkVhostData implements session.Options.CheckVhost.
 func (n *Node) checkVhostData(ctx context.Context, name string, group uint64) error {
+	holdClient(ctx, func() bool { return n.drain.GroupRefusal(group) == nil }) // the stopped node may return at once
 	v, _ := n.accounts.Vhost(name)
 	if err := n.drain.Refusal(name); err != nil && v.Relocation.Halted {
 		return err

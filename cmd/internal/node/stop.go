@@ -16,7 +16,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	n.log.Info("stopping", "clients", n.clients.Open())
 	n.groups.Node().HandOver(ctx)
 	if err := n.drain.Stop(ctx, "node is being stopped"); err != nil {
-		n.log.Warn("clients", "error", err)
+		n.log.Warn("the drain has run out of time, so unconfirmed publishes may be lost: consider a higher drain-seconds", "error", err)
 	}
 	n.reports.flush(ctx)
 	done := make(chan error, 1)

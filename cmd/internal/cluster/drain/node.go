@@ -36,6 +36,8 @@ type Options struct {
 	Logger *slog.Logger
 	// StopTime returns the setting drain-seconds.
 	StopTime func() time.Duration
+	// Stopping reports whether the node's stop has begun.
+	Stopping func() bool
 	// VhostHome returns the Raft groups of a vhost.
 	VhostHome func(vhost string) (session.Home, bool)
 }
@@ -45,8 +47,8 @@ type Service struct {
 	o       Options
 	clients *amqp.Server
 
-	stopping atomic.Bool
-	own      ownStop
+	exiting atomic.Bool // the node's own clients have had their time
+	own     ownStop
 
 	mu         sync.Mutex
 	shares     map[string]*share     // by the operation's id

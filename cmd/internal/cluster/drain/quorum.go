@@ -23,8 +23,11 @@ const (
 	// quorumInterval is the time between two checks whether a drained group has its quorum again.
 	quorumInterval = 100 * time.Millisecond
 	quorumReason   = "no quorum: a node that this vhost needs is being stopped"
-	// countTimeout is how long a voter may take to answer. Two of them are as long as clients outlast a missing leader.
-	countTimeout = 1500 * time.Millisecond
+	// promptTime is how long a stop waits for a node on which no quorum depends.
+	promptTime = 200 * time.Millisecond
+	// countTimeout is how long a needed voter may take to answer. promptTime and two of these are as long as clients
+	// outlast a missing leader.
+	countTimeout = 1400 * time.Millisecond
 	// closeTime is kept for the close. It exceeds the three seconds that a client has for its answer.
 	closeTime = 3500 * time.Millisecond
 	// newClientTime is the age up to which a connection may still be about to send its first publish.
@@ -133,10 +136,9 @@ func (s *Service) refusedFor(node uint64) (refused []uint64) {
 func (s *Service) endingGroups(ctx context.Context, node uint64) []uint64 {
 	refused := s.refusedFor(node)
 	ending := slices.DeleteFunc(slices.Clone(s.o.Groups.All()), func(id uint64) bool { return slices.Contains(refused, id) })
+	ending = s.groupsAtRisk(ctx, ending)
 	for range 2 {
-		limited, cancel := context.WithTimeout(ctx, countTimeout)
-		counts := s.countVoters(limited, ending)
-		cancel()
+		counts := s.countVoters(ctx, ending, countTimeout)
 		ending = slices.DeleteFunc(ending, func(id uint64) bool { return !counts[id].loseQuorum() })
 	}
 	if len(ending) > 0 {
@@ -150,7 +152,11 @@ func (s *Service) endingGroups(ctx context.Context, node uint64) []uint64 {
 func (s *Service) drainGroups(ctx, jobs context.Context, x *otherStop, ending []uint64) {
 	affected := s.clientsAtRisk(ending)
 	left := time.Until(x.until)
-	jobsUntil := time.Now().Add(min(s.JobTime(), left/3, left-closeTime))
+	jobTime := min(s.JobTime(), left-closeTime)
+	if !s.o.Stopping() { // the node's own stop has promised more
+		jobTime = min(jobTime, left/3)
+	}
+	jobsUntil := time.Now().Add(jobTime)
 	s.awaitJobs(ctx, affected, entry.PauseLasting, jobsUntil)
 	s.locked(func() { x.progress.JobsDone = true })
 	task.Sleep(jobs, time.Until(jobsUntil))
@@ -165,16 +171,23 @@ func (s *Service) drainGroups(ctx, jobs context.Context, x *otherStop, ending []
 }
 
 // clientsAtRisk returns a function that lists the connections that could lose publishes with the given groups. Other clients
-// stay, because they can outlast a quick restart, and a close would delete their exclusive queues. A listed
-// connection stays listed, because the pause of its deliveries ends only with its close.
+// stay, because they can outlast a quick restart, and a close would delete their exclusive queues. If this node
+// stops too, it needs the quorum for all its clients' last acknowledgements and confirms. A listed connection stays
+// listed, because the pause of its deliveries ends only with its close.
 func (s *Service) clientsAtRisk(ending []uint64) func() []*endpoint.Conn {
 	listed := map[*endpoint.Conn]bool{}
 	newSince := time.Now().Add(-newClientTime)
+	// The new clients of the other groups are only waiting for their admission.
+	admitting := slices.DeleteFunc(slices.Clone(ending), func(id uint64) bool { return s.GroupRefusal(id) != nil })
 	return func() []*endpoint.Conn {
 		return slices.DeleteFunc(s.allConnections(), func(c *endpoint.Conn) bool {
-			info := c.Info()
-			atRisk := !info.Exact && (c.MayPublishUnconfirmed() || info.Since.After(newSince)) // a sidecar resends its publishes
-			listed[c] = listed[c] || (atRisk && dependsOn(ending, s.groupsOf(c)...))
+			switch info := c.Info(); {
+			case listed[c] || info.Exact: // a sidecar resends its publishes
+			case c.MayPublishUnconfirmed() || s.o.Stopping():
+				listed[c] = dependsOn(ending, s.groupsOf(c)...)
+			case info.Since.After(newSince):
+				listed[c] = dependsOn(admitting, s.groupsOf(c)...)
+			}
 			return !listed[c]
 		})
 	}
@@ -202,7 +215,7 @@ func dependsOn(ending []uint64, used ...uint64) bool {
 func (s *Service) readmit(ctx context.Context, x *otherStop, refused []uint64) {
 	defer panics.Recover(s.o.Logger, panics.Task, nil)
 	for len(refused) > 0 && task.Sleep(ctx, quorumInterval) {
-		counts := s.countVoters(ctx, refused)
+		counts := s.countVoters(ctx, refused, countTimeout)
 		refused = slices.DeleteFunc(slices.Clone(refused), func(id uint64) bool {
 			restored := counts[id].keepQuorum() && s.o.Groups.Status(id).Leader != 0 // a late election would close the client
 			return restored || (!counts[id].affected && !s.o.Groups.Registered(id))

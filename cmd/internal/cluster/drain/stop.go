@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -37,7 +38,8 @@ type ownStop struct {
 	until time.Time // the other nodes get no more time
 	// The incarnation in which each node was told of the stop, and in which it has finished its part.
 	told, finished map[uint64]uint64
-	hadClients     bool // another node has closed a client in the current round of notices
+	skipped        []uint64 // the nodes that did not respond promptly while no quorum was at risk
+	hadClients     bool     // another node has closed a client in the current round of notices
 }
 
 var noticeMethod = peer.Method[stopNotice, stopProgress]{Name: "stop-notice"}
@@ -80,9 +82,10 @@ func (s *Service) FinishStop(ctx context.Context) {
 	defer cancel()
 	for again := true; again; again = s.own.hadClients {
 		s.own.hadClients = false
-		for node := range s.own.finished {
+		for _, node := range slices.AppendSeq(s.own.skipped, maps.Keys(s.own.finished)) {
 			delete(s.own.told, node)
 		}
+		s.own.skipped = nil
 		s.awaitOtherNodes(ctx)
 	}
 }
@@ -90,7 +93,7 @@ func (s *Service) FinishStop(ctx context.Context) {
 // awaitOtherNodes tells the other nodes of this node's stop, and waits until they have drained the
 // clients that depend on it. A new incarnation of a node gets its own notice, because it has new clients.
 func (s *Service) awaitOtherNodes(ctx context.Context) {
-	s.stopping.Store(true)      // before the others are told, so that two nodes that stop together do not count on each other
+	s.exiting.Store(true)       // before the others are told, so that two nodes that stop together do not count on each other
 	if s.o.Groups.IsStandby() { // its clients have no sessions
 		return
 	}
@@ -119,13 +122,23 @@ func (s *Service) servingNodes() []uint64 {
 }
 
 // tellNodes repeats the notice of this node's stop until each of the nodes has finished its part, or is declared down.
+// If all quorums are known to outlast the stop, a node that does not respond promptly has nothing to lose, and is skipped.
 func (s *Service) tellNodes(ctx context.Context, waiting []uint64) {
+	method := noticeMethod
+	harmless := len(s.groupsAtRisk(ctx, s.o.Groups.All())) == 0
+	if harmless {
+		method.Timeout = promptTime
+	}
 	notice := stopNotice{ID: fmt.Sprintf("%d/%d", s.o.Groups.Self(), time.Now().UnixNano())}
 	for len(waiting) > 0 {
 		notice.StopMillis = time.Until(s.own.until).Milliseconds()
-		progress, failed := noticeMethod.CallAll(ctx, s.o.Groups.Peers(), waiting, notice)
+		progress, failed := method.CallAll(ctx, s.o.Groups.Peers(), waiting, notice)
 		serving := s.servingNodes()
 		waiting = slices.DeleteFunc(waiting, func(node uint64) bool {
+			if harmless && failed[node] != nil {
+				s.own.skipped = append(s.own.skipped, node)
+				return true
+			}
 			if progress[node].Closed {
 				s.own.finished[node] = s.own.told[node]
 				s.own.hadClients = s.own.hadClients || progress[node].HadClients

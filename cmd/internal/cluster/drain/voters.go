@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/complete"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
@@ -12,9 +13,9 @@ import (
 // voterState is a node's report of what it can contribute to the quorums of its Raft groups.
 type voterState struct {
 	Stopping bool `json:"stopping"`
-	// Intact lists the groups whose state the node has. A voter that has lost its state responds too, but
-	// cannot recover its vote without the stopping node.
-	Intact []uint64 `json:"intact"`
+	// CaughtUp lists the groups in which the node can acknowledge a new entry at once. A voter that has lost its state
+	// cannot regain its vote without the stopping node, and one that lags or is full would leave the publishes waiting in memory.
+	CaughtUp []uint64 `json:"caught_up"`
 	// Relays has, by peer, the node that forwards the connection to that peer.
 	Relays map[uint64]uint64 `json:"relays"`
 }
@@ -23,10 +24,11 @@ var voterMethod = peer.Method[peer.None, voterState]{Name: "voter-state"}
 
 func (s *Service) voterState(peer.None) voterState {
 	set := s.o.Groups
-	state := voterState{Stopping: s.stopping.Load(), Relays: map[uint64]uint64{}}
+	state := voterState{Stopping: s.exiting.Load(), Relays: map[uint64]uint64{}}
+	readOnly, _ := set.Node().ReadOnly()
 	for _, id := range set.All() {
-		if complete.HasState(set, id) {
-			state.Intact = append(state.Intact, id)
+		if !readOnly && set.Registered(id) && complete.HasState(set, id) {
+			state.CaughtUp = append(state.CaughtUp, id)
 		}
 	}
 	for _, node := range set.Members() {
@@ -58,8 +60,16 @@ type survey struct {
 	cut       map[[2]uint64]bool // the pairs of nodes, in both orders, whose connection a stopping node forwards
 }
 
-// countVoters asks the voters of the given groups for their state.
-func (s *Service) countVoters(ctx context.Context, ids []uint64) map[uint64]voters {
+// groupsAtRisk returns those of the given groups whose staying voters do not promptly show that they are a quorum.
+func (s *Service) groupsAtRisk(ctx context.Context, ids []uint64) []uint64 {
+	counts := s.countVoters(ctx, ids, promptTime)
+	return slices.DeleteFunc(slices.Clone(ids), func(id uint64) bool { return counts[id].keepQuorum() })
+}
+
+// countVoters asks the voters of the given groups for their state, and waits for at most timeout.
+func (s *Service) countVoters(ctx context.Context, ids []uint64, timeout time.Duration) map[uint64]voters {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	v := survey{self: s.o.Groups.Self(), cut: map[[2]uint64]bool{}}
 	members := map[uint64][]uint64{}
 	nodes := []uint64{v.self}
@@ -72,12 +82,12 @@ func (s *Service) countVoters(ctx context.Context, ids []uint64) map[uint64]vote
 	v.responses, failed = voterMethod.CallAll(ctx, s.o.Groups.Peers(), slices.Compact(nodes), peer.None{})
 	for node, err := range failed {
 		if errors.Is(err, peer.ErrUnknownMethod) { // otherwise each stop of an upgrade would close clients
-			v.responses[node] = voterState{Intact: ids}
+			v.responses[node] = voterState{CaughtUp: ids}
 		}
 	}
 	for node, state := range v.responses {
 		for other, via := range state.Relays {
-			if s.hasAnnouncedStop(via) {
+			if v.responses[via].Stopping || s.hasAnnouncedStop(via) {
 				v.cut[[2]uint64{node, other}] = true
 				v.cut[[2]uint64{other, node}] = true
 			}
@@ -101,7 +111,7 @@ func (v survey) count(group uint64, members []uint64) voters {
 		count.responding++
 		if state.Stopping {
 			count.affected = true
-		} else if slices.Contains(state.Intact, group) {
+		} else if slices.Contains(state.CaughtUp, group) {
 			able = append(able, node)
 		}
 	}

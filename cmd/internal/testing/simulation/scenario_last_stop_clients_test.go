@@ -3,7 +3,11 @@ package simulation
 import (
 	"bufio"
 	"context"
+	"errors"
+	"maps"
 	"net"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -34,6 +38,14 @@ func onceBy(open eventsOpener) onePublish {
 	}
 }
 
+func onceWithConfirm(n *Node) { n.openClient("single").send("events", "an event") }
+
+func onceInTransaction(n *Node) {
+	ch, err := n.openClient("single").conn.Channel()
+	n.world.Must("open a channel", err)
+	n.world.Must("publish", errors.Join(ch.Tx(), ch.Publish("", "events", false, false, amqp.Publishing{})))
+}
+
 func onceBySTOMP(frames ...stomptest.Frame) onePublish {
 	return func(n *Node) {
 		client := stomptest.On(n.socketTo(stompPort))
@@ -59,26 +71,37 @@ func TestAStopThatEndsAQuorumClosesOnlyPublishersWithoutConfirms(t *testing.T) {
 	type client struct {
 		publish onePublish
 		stays   bool
+		blocked bool // by an alarm
 	}
 	send := func(headers ...string) stomptest.Frame {
 		return stomptest.Send("/topic/events", "an event", headers...)
 	}
 	const transaction = "transaction:t"
 	begin, commit := stomptest.New("BEGIN", transaction), stomptest.New("COMMIT", transaction)
-	runCases(t, map[string]client{
-		"AMQP 0-9-1 without confirms": {onceBy((*Node).openUnconfirmed), false},
-		"AMQP 0-9-1 with confirms":    {func(n *Node) { n.openClient("single").store("events", "an event") }, true},
-		"AMQP 1.0, pre-settled":       {onceBy((*Node).openPresettled), false},
-		"STOMP without a receipt":     {onceBySTOMP(send()), false},
-		"STOMP in a transaction":      {onceBySTOMP(begin, send(transaction), commit), false},
-		"STOMP with a receipt":        {onceBySTOMP(send("receipt:1")), true},
-		"MQTT at QoS 0":               {onceByMQTT(0), false},
-		"MQTT at QoS 1":               {onceByMQTT(1), true},
-	}, func(w *World, c client) {
+	clients := map[string]client{
+		"AMQP 0-9-1 without confirms": {publish: onceBy((*Node).openUnconfirmed)},
+		"AMQP 0-9-1 with confirms":    {publish: onceWithConfirm, stays: true},
+		"AMQP 0-9-1 in a transaction": {publish: onceInTransaction, stays: true},
+		"STOMP without a receipt":     {publish: onceBySTOMP(send())},
+		"STOMP in a transaction":      {publish: onceBySTOMP(begin, send(transaction), commit)},
+		"STOMP with a receipt":        {publish: onceBySTOMP(send("receipt:1")), stays: true},
+		"MQTT at QoS 0":               {publish: onceByMQTT(0)},
+		"MQTT at QoS 1":               {publish: onceByMQTT(1), stays: true},
+	}
+	for name, c := range maps.Clone(clients) {
+		c.blocked = true
+		clients[name+", blocked"] = c
+	}
+	clients["AMQP 1.0, pre-settled"] = client{publish: onceBy((*Node).openPresettled)} // during an alarm it has no credit
+	runCases(t, clients, func(w *World, c client) {
 		only, other := startWithOnlyReplica(w, 10)
 		declaring := only.openClient("single")
 		declaring.declare("classic", "events")
 		hangUp(declaring.conn) // a node without a replica closes its clients if it misses the last results before an exit
+		if c.blocked {
+			other.shortage.Store(&shortage{resource: "memory", until: w.elapsed() + 3*noticeTime})
+			time.Sleep(time.Second)
+		}
 		c.publish(other)
 		time.Sleep(noticeTime)
 		only.Stop()
@@ -211,5 +234,53 @@ func TestAStopsRefusalOfClientsLastsUntilTheElection(t *testing.T) {
 		if client.IsClosed() {
 			w.Errorf("the client was admitted, and then closed for lack of a leader")
 		}
+	})
+}
+
+func TestAStopThatEndsAQuorumLetsNewClientsWaitForAQuickRestart(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		only, other := startWithOnlyReplica(w, 10)
+		slow, err := other.dialLate("single", 2*time.Second) // it prolongs the stop
+		w.Must("connect", err)
+		w.Cleanup(func() { hangUp(slow) })
+		var restarting sync.WaitGroup
+		defer restarting.Wait()
+		publish, _, err := openUnconfirmedOn(slow, nil)
+		w.Must("publish", errors.Join(err, publish("an event")))
+		time.Sleep(noticeTime)
+		restarting.Go(func() {
+			only.Stop()
+			only.Start()
+		})
+		time.Sleep(time.Second)
+		other.openClient("single").declare("classic", "events")
+	})
+}
+
+func TestAStopStoresTheBacklogInASocketThatTakesLongerThanTheTimeForTheAnswer(t *testing.T) {
+	const bytesPerSecond = 1 << 20
+	Run(t, 1, func(w *World) {
+		only, other := startWithOnlyReplica(w, 120)
+		w.Clients.SetSendBuffer(8 * bytesPerSecond)
+		padding := amqp.Table{"padding": strings.Repeat("x", 100<<10)}
+		openPadded := func(n *Node, vhost string) (func(string) error, func(), error) {
+			conn, err := n.dialAMQP(vhost, nil)
+			if err != nil {
+				return nil, nothing, err
+			}
+			headers := padding
+			padding = nil // only the first connection floods
+			ch, err := conn.Channel()
+			return func(body string) error {
+				return ch.Publish("", "events", false, false, amqp.Publishing{Headers: headers, Body: []byte(body)})
+			}, func() { _ = conn.Close() }, err
+		}
+		widen := w.Network.LimitBandwidth(other.Name, only.Name, bytesPerSecond)
+		widenDetour := w.Network.LimitBandwidth(other.Name, only.Site.without(only, other)[0].Name, bytesPerSecond)
+		other.wantNoLossOf(openPadded, "single", func() {
+			other.Stop()
+			widen()
+			widenDetour()
+		})
 	})
 }

@@ -70,10 +70,13 @@ func TestAStopThatEndsAQuorumLosesNoUnconfirmedPublishWhateverElseHappens(t *tes
 			first.Stop()
 			return nothing
 		},
-		"a voter with a full disk": func(_, first *Node) func() { // it still answers, so the client waits for room
+		"a voter with a full disk": func(kept, first *Node) func() {
 			makeRoom := first.fillDisk()
 			first.awaitText("/api/problems", api.ProblemReadOnly)
-			return makeRoom
+			return func() {
+				kept.Stop() // that would lose publishes which had waited for room
+				makeRoom()
+			}
 		},
 	}, func(w *World, prepare func(kept, first *Node) func()) {
 		s := startSiteOfGroups(w, 3, 2)
@@ -114,6 +117,64 @@ func TestAStopDoesNotCountOnAVoterWithAnEmptyDisk(t *testing.T) {
 			time.Sleep(time.Duration(w.seed) * 50 * time.Millisecond)
 			stopping.Stop()
 		})
+	})
+}
+
+func TestAStopThatEndsAQuorumHurriesTheDrainOfANodeThatStopsLater(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		only, other := startWithOnlyReplica(w, 10)
+		only.holdJob("single")
+		openHolding := func(n *Node, vhost string) (func(string) error, func(), error) {
+			conn, err := n.dialAMQP(vhost, nil)
+			if err == nil && only.Running() && other.Running() {
+				holdExclusiveMessage(conn)
+			}
+			return openUnconfirmedOn(conn, err)
+		}
+		other.wantNoLossOf(openHolding, "single", func() {
+			defer beginStop(only)()
+			time.Sleep(4700 * time.Millisecond) // the job's time ends after 5 s
+			other.Stop()
+		})
+	})
+}
+
+// holdExclusiveMessage takes a message that delays the connection's close, unless the connection fails.
+func holdExclusiveMessage(conn *amqp.Connection) {
+	if ch, err := conn.Channel(); err == nil {
+		q, _ := ch.QueueDeclare("", false, false, true, false, nil)
+		_ = ch.Publish("", q.Name, false, false, amqp.Publishing{})
+		_, _ = ch.Consume(q.Name, "", false, false, false, false, nil)
+	}
+}
+
+func TestAStopOfTheWholeClusterRepeatsNoJobThatIsAcknowledgedInTime(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		only, other := startWithOnlyReplica(w, 10)
+		job := other.holdJob("")
+		time.Sleep(noticeTime)
+		awaitStop := beginStop(only.Site.Nodes...)
+		time.Sleep(4 * time.Second)
+		w.Must("acknowledge the job", job.Ack(false))
+		awaitStop()
+		only.Site.Start()
+		w.AwaitReady()
+		time.Sleep(noticeTime)
+		only.awaitText("/api/queues/%2F/jobs", `"messages":0,`)
+	})
+}
+
+func TestAStopDoesNotWaitForAFailedNodeThatNoQuorumNeeds(t *testing.T) {
+	runCases(t, map[string]func(*Node){"a kill": (*Node).Kill, "a loss of power": (*Node).PowerOff}, func(w *World, fail func(*Node)) {
+		s := startSiteOfGroups(w, 5, 1)
+		voters := s.Nodes[0].awaitLayout(threeAmong(s.Nodes))[0].Voters
+		leader := s.awaitLeaderOf(1)
+		makeLeader(leader, 0)
+		outsiders := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *Node) bool { return slices.Contains(voters, n.Config.NodeID) })
+		fail(outsiders[0])
+		began := time.Now()
+		outsiders[1].Stop()
+		w.wantWithin("the stop", time.Since(began), 1500*time.Millisecond)
 	})
 }
 
