@@ -111,6 +111,10 @@ func (b *backlog) moveVhost() (finish func()) {
 			}
 			return fmt.Errorf("the move is %+v", v.Move)
 		})
+		// The move's batches do not shrink with the simulated disk, so those under way can exceed the space below an alarm.
+		for _, other := range b.site.without(n) {
+			b.excuseRefusals(other, 2)
+		}
 	}
 }
 
@@ -140,9 +144,13 @@ func (b *backlog) outrunFollower() (finish func()) {
 // awaitSnapshot waits until a node has loaded its snapshot. During the load, a flush can have to wait for up to a
 // second, until a compaction has freed its input.
 func (b *backlog) awaitSnapshot(n *Node) {
-	const repeatsMax = 10
 	b.AwaitReady()
-	b.loadRefusals[n] = min(n.disk.Refusals(), repeatsMax)
+	b.excuseRefusals(n, 10)
+}
+
+// excuseRefusals accepts up to limit of the writes that have found the node's disk full so far.
+func (b *backlog) excuseRefusals(n *Node, limit int) {
+	b.excusedRefusals[n] = max(b.excusedRefusals[n], min(n.disk.Refusals(), limit))
 }
 
 // passTraffic ends the alarm by consuming a third, and passes a whole disk's size beside the rest.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"net/http"
 	"slices"
 	"strconv"
 	"time"
@@ -71,7 +72,7 @@ type backlog struct {
 	filled   time.Time    // when the last message enters its queue
 	backups  *backupStore // nil until backups are on
 
-	loadRefusals map[*Node]int // the writes that a node has repeated while it loaded its snapshot
+	excusedRefusals map[*Node]int // the writes that were allowed to find the disk full
 }
 
 // client connects to the first node. The caller hangs up.
@@ -88,7 +89,7 @@ func (b *backlog) client() scriptedClient {
 
 // declareBacklog creates the vhost and the queues of a backlog.
 func declareBacklog(s *Site, kind backlogKind, expires bool) *backlog {
-	b := &backlog{World: s.world, kind: kind, site: s, exchange: "amq.fanout", loadRefusals: map[*Node]int{}}
+	b := &backlog{World: s.world, kind: kind, site: s, exchange: "amq.fanout", excusedRefusals: map[*Node]int{}}
 	s.createVhost(backlogVhost, "")
 	c := b.client()
 	defer hangUp(c.conn)
@@ -156,8 +157,25 @@ func (b *backlog) add(c scriptedClient, bytes int) {
 			pending = append(pending, c.send("passing", string(m.Body)))
 		}
 	}
+	select {
+	case <-pending[len(pending)-1].Done():
+	case <-time.After(4 * noticeTime): // a lasting alarm has begun within the burst
+		defer b.setAlarm(b.alarmBytes())
+		b.setAlarm(1)
+	}
 	b.awaitConfirms(pending)
 	time.Sleep(burstTime * time.Duration(b.kind.bytes/burstBytes))
+}
+
+// alarmBytes returns the configured free space below which a node blocks publishers.
+func (b *backlog) alarmBytes() uint64 {
+	return b.site.Nodes[0].Config.Alarms().DiskBytes(alarm.Reading{DiskTotal: limitedBytes})
+}
+
+func (b *backlog) setAlarm(bytes uint64) {
+	for _, n := range b.site.Nodes {
+		n.mustSubmit(http.MethodPut, "/api/node/alarm-limits", fmt.Sprintf(`{"disk_free_min":{"bytes":%d}}`, bytes))
+	}
 }
 
 // fill publishes until an alarm lasts, or the bodies take a percentage of the disk. It never
@@ -165,8 +183,7 @@ func (b *backlog) add(c scriptedClient, bytes int) {
 func (b *backlog) fill(percent int) {
 	c := b.client()
 	defer hangUp(c.conn)
-	floor := b.site.Nodes[0].Config.Alarms().DiskBytes(alarm.Reading{DiskTotal: limitedBytes})
-	isLow := func(n *Node) bool { return n.diskUsage().AvailBytes < floor+limitedBytes/30 }
+	isLow := func(n *Node) bool { return n.diskUsage().AvailBytes < b.alarmBytes()+limitedBytes/30 }
 	for alarms := 0; alarms < 15 && b.percent() < percent; {
 		if slices.ContainsFunc(b.site.Nodes, isLow) {
 			time.Sleep(600 * time.Millisecond) // the nodes evaluate their alarms

@@ -84,7 +84,7 @@ func runLimitCase(w *World, words []string) {
 	finish()
 	b.verify()
 	for _, n := range w.Nodes() {
-		if refusals := n.disk.Refusals() - b.loadRefusals[n]; refusals > 0 {
+		if refusals := n.disk.Refusals() - b.excusedRefusals[n]; refusals > 0 {
 			w.Errorf("%d writes have found the disk of %s full", refusals, n.Name)
 		}
 	}
