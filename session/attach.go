@@ -168,6 +168,11 @@ func (b *Broker) locate(ctx context.Context, a Attach) (home Home, g *group, err
 // awaitGroup returns nil once the group may serve the vhost, the node is registered in it, and its
 // feature level is high enough for the endpoint.
 func (b *Broker) awaitGroup(ctx context.Context, a Attach, group uint64) error {
+	if exact := a.Exact != nil && a.Exact.Unprotected == ""; b.o.AdmitDirect != nil && !exact && !a.Own {
+		if err := b.o.AdmitDirect(ctx, group); err != nil {
+			return unavailable(err)
+		}
+	}
 	if b.o.CheckVhost != nil {
 		if err := b.o.CheckVhost(ctx, a.Vhost, group); err != nil {
 			return unavailable(err)

@@ -132,6 +132,8 @@ type Options struct {
 	AwaitVhost func(ctx context.Context, vhost string)
 	// CheckVhost returns the reason why a group must not serve a vhost, or nil. It may be nil.
 	CheckVhost func(ctx context.Context, vhost string, group uint64) error
+	// AdmitDirect returns nil once a group admits a client without an exact session. It may be nil.
+	AdmitDirect func(ctx context.Context, group uint64) error
 	// Pull moves messages from a vhost's other fragments into the session's own, so that a get,
 	// consume or drain finds them there. It blocks meanwhile. May be nil. Safe from any goroutine.
 	Pull func(cmd entry.Command, v core.Fragment, group uint64)

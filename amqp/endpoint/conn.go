@@ -162,6 +162,7 @@ type Conn struct {
 	received atomic.Uint64
 
 	submitting atomic.Bool // the reader is passing input to the session, which may make it wait
+	midMessage atomic.Bool // the input so far ends within a frame or a body
 
 	published atomic.Uint64 // messages of all its sessions
 	sent      atomic.Uint64

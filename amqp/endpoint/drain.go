@@ -36,6 +36,7 @@ type departure struct {
 	sessions []*session.Session // those that defer their detach; belongs to the reading goroutine
 	stored   chan struct{}      // closed when the socket is closed, and the wait for the log is over
 	cancel   context.CancelFunc // ends the wait for settlements
+	deadline time.Time          // of the drain, or zero
 }
 
 // AwaitJobs pauses deliveries as pause says. It returns when the client has settled its deliveries from
@@ -60,8 +61,10 @@ func (c *Conn) Disconnect(ctx context.Context, how Disconnection) {
 	}
 	jobs, endJobs := context.WithCancel(ctx)
 	defer endJobs()
+	own := &departure{Disconnection: how, stored: make(chan struct{}), cancel: endJobs}
+	own.deadline, _ = ctx.Deadline()
 	c.mu.Lock()
-	first := !c.left && c.departure.CompareAndSwap(nil, &departure{Disconnection: how, stored: make(chan struct{}), cancel: endJobs})
+	first := !c.left && c.departure.CompareAndSwap(nil, own)
 	c.mu.Unlock()
 	d := c.departure.Load()
 	if d == nil {
@@ -109,7 +112,11 @@ func (c *Conn) awaitLastJobs(ctx context.Context) {
 // awaitConfirms stops taking the publishes that await a confirm, and waits until the results of all
 // earlier commands are in the outbox.
 func (c *Conn) awaitConfirms(ctx context.Context, d *departure) {
-	ctx, cancel := context.WithTimeout(ctx, d.ConfirmWait)
+	wait := d.ConfirmWait
+	if !d.deadline.IsZero() && c.MayPublishUnconfirmed() { // too little time for the answer would lose messages
+		wait = min(wait, max(time.Until(d.deadline)-c.opts.CloseTimeout-lastJobsWait, lastJobsWait))
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	c.Call(func() {
 		if !c.left {
@@ -201,7 +208,11 @@ func (c *Conn) endDrain() {
 
 func (c *Conn) awaitStored(d *departure) {
 	defer close(d.stored)
-	ctx, cancel := context.WithTimeout(context.Background(), d.ConfirmWait)
+	wait := d.ConfirmWait
+	if !d.deadline.IsZero() { // a stopping node needs the rest of its time for the checkpoint
+		wait = min(wait, time.Until(d.deadline))
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), wait)
 	defer cancel()
 	var answers []<-chan session.Jobs
 	for _, s := range d.sessions {

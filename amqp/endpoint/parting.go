@@ -5,28 +5,45 @@ import "time"
 const (
 	// partingSamples is the number of parts into which Options.CloseTimeout is divided for a drain's close.
 	partingSamples = 12
-	// backlogBytesMax exceeds the input that the sockets of both ends can hold. A client that sends more
-	// after the close has ignored it.
+	// A client that sends more than backlogBytesMax after the close has ignored it, because the sockets of both
+	// ends hold less. backlogTimeMax limits the wait for a client that sends very slowly.
 	backlogBytesMax = 16 << 20
+	backlogTimeMax  = time.Minute
 )
 
-// expireParting is expire for a drain's close. The client's time stands still while the broker is submitting earlier
-// input. Otherwise a slow cluster would discard the publishes that wait in the socket before the client's answer.
-func (c *Conn) expireParting() {
-	c.expiring.Do(func() { c.awaitAnswer(partingSamples, c.received.Load()+backlogBytesMax) })
+// answerWait is the time that a client has for its answer to a drain's close. That time stands still while earlier input
+// is still being submitted, or still arriving. Otherwise a slow cluster or network would cost the client the publishes
+// that precede its answer.
+type answerWait struct {
+	left        int // the samples that may still count against the client
+	received    uint64
+	receivedMax uint64
+	backlogEnd  time.Time
 }
 
-// awaitAnswer ends the connection after the given number of samples that count against the client.
-func (c *Conn) awaitAnswer(left int, receivedMax uint64) {
+// expireParting is expire for a drain's close.
+func (c *Conn) expireParting() {
+	received := c.received.Load()
+	c.expiring.Do(func() {
+		c.awaitAnswer(answerWait{partingSamples, received, received + backlogBytesMax, time.Now().Add(backlogTimeMax)})
+	})
+}
+
+func (c *Conn) awaitAnswer(w answerWait) {
 	time.AfterFunc(c.opts.CloseTimeout/partingSamples, func() {
 		defer c.contain()
-		if !c.submitting.Load() || c.Ending() || c.received.Load() > receivedMax {
-			left--
+		before := w.received
+		w.received = c.received.Load()
+		// A client that only continues to publish pauses between two messages. A slow network pauses within one.
+		arriving := w.received > before && c.midMessage.Load()
+		hasBacklog := (arriving || c.submitting.Load()) && w.received <= w.receivedMax && time.Now().Before(w.backlogEnd)
+		if !hasBacklog || c.Ending() {
+			w.left--
 		}
-		if left == 0 {
+		if w.left == 0 {
 			c.end()
 		} else if !c.isOver() {
-			c.awaitAnswer(left, receivedMax)
+			c.awaitAnswer(w)
 		}
 	})
 }

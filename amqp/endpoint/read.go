@@ -45,6 +45,7 @@ func (c *Conn) read() error {
 			c.submitting.Store(true) // burst clears it
 			taken := receiver.Input(in.octets())
 			in.taken(taken)
+			c.midMessage.Store(len(in.octets()) > 0 || c.status.owed > 0)
 			if taken > 0 {
 				c.finishSecret()
 			}

@@ -131,6 +131,7 @@ func (n *Node) newBroker() *session.Broker {
 		Starting:       func() bool { return !n.formed.Load() && !n.groups.IsStandby() },
 		AwaitVhost:     n.awaitMove,
 		CheckVhost:     n.checkVhostData,
+		AdmitDirect:    n.admitDirect,
 		FindPolicy:     n.lookups.SessionPolicy,
 		IsTopic:        n.lookups.IsTopic,
 		ExchangeType:   n.lookups.ExchangeType,
@@ -155,7 +156,7 @@ func (n *Node) newBroker() *session.Broker {
 func (n *Node) openSite() error {
 	n.pairing = newPairing(n)
 	n.drain = drain.New(drain.Options{
-		Groups: n.groups, Logger: n.log, VhostHome: n.VhostHome, Stopping: n.draining.Load,
+		Groups: n.groups, Logger: n.log, Stopping: n.draining.Load,
 		StopTime: func() time.Duration { return n.o.Live.Now().Drain() },
 	})
 	n.sitemap = newSitemap(n)

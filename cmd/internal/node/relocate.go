@@ -7,7 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/relocate"
 )
 
-// A new client of a vhost that is paused for its move waits up to moveWait, which is below the
+// A new client of a vhost that is paused for its move or a node's stop waits up to moveWait, which is below the
 // connection timeouts of client libraries.
 const (
 	moveWait = 5 * time.Second
@@ -34,6 +34,12 @@ func (n *Node) awaitMove(ctx context.Context, name string) {
 	})
 }
 
+// admitDirect implements session.Options.AdmitDirect. The client waits, because a stopped node may return at once.
+func (n *Node) admitDirect(ctx context.Context, group uint64) error {
+	holdClient(ctx, func() bool { return n.drain.GroupRefusal(group) == nil })
+	return n.drain.GroupRefusal(group)
+}
+
 // holdClient waits until a new client may enter, for at most moveWait.
 func holdClient(ctx context.Context, mayEnter func() bool) {
 	for waited := time.Duration(0); waited < moveWait && ctx.Err() == nil && !mayEnter(); waited += movePoll {
@@ -43,12 +49,8 @@ func holdClient(ctx context.Context, mayEnter func() bool) {
 
 // checkVhostData implements session.Options.CheckVhost.
 func (n *Node) checkVhostData(ctx context.Context, name string, group uint64) error {
-	holdClient(ctx, func() bool { return n.drain.GroupRefusal(group) == nil }) // the stopped node may return at once
 	v, _ := n.accounts.Vhost(name)
 	if err := n.drain.Refusal(name); err != nil && v.Relocation.Halted {
-		return err
-	}
-	if err := n.drain.GroupRefusal(group); err != nil {
 		return err
 	}
 	return n.relocator.CheckData(ctx, v, group)

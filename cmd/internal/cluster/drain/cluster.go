@@ -3,6 +3,7 @@ package drain
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -34,9 +35,11 @@ type Operation struct {
 
 // The steps of an Operation.
 const (
-	stepJobs  = "jobs"
-	stepClose = "close"
-	stepEnd   = "end"
+	stepJobs = "jobs"
+	// stepCloseDirect spares the sidecars, whose applications would otherwise pause until the slowest client has answered.
+	stepCloseDirect = "close-direct"
+	stepClose       = "close"
+	stepEnd         = "end"
 )
 
 type request struct {
@@ -57,13 +60,16 @@ func (s *Service) Run(ctx context.Context, op Operation, jobsUntil time.Time) er
 			return ctx.Err()
 		}
 	}
-	for !s.askAll(ctx, op, stepClose, jobsUntil) {
-		if time.Since(jobsUntil) > CloseTime {
-			s.o.Logger.Warn("a node has not closed its clients in time; their last unconfirmed publishes may be lost", "reason", op.Reason)
-			break
-		}
-		if !task.Sleep(ctx, pollInterval) {
-			return ctx.Err()
+	for _, step := range []string{stepCloseDirect, stepClose} {
+		for !s.askAll(ctx, op, step, jobsUntil) {
+			if time.Since(jobsUntil) > CloseTime {
+				s.o.Logger.Warn("a node has not closed its clients in time; their last unconfirmed publishes may be lost",
+					"reason", op.Reason, "step", step)
+				break
+			}
+			if !task.Sleep(ctx, pollInterval) {
+				return ctx.Err()
+			}
 		}
 	}
 	return nil
@@ -107,6 +113,10 @@ type share struct {
 	finished map[string]*atomic.Bool // of the steps that have begun
 }
 
+func (x *share) isClosing() bool {
+	return x.finished[stepCloseDirect] != nil || x.finished[stepClose] != nil
+}
+
 func (s *Service) takeStep(q request) (finished bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -139,8 +149,11 @@ func (s *Service) runStep(x *share, q request, finished *atomic.Bool) {
 	switch q.Step {
 	case stepJobs:
 		s.awaitJobs(x.ctx, func() []*endpoint.Conn { return s.connections(q.Vhost) }, entry.PauseNone, until)
-	case stepClose:
+	case stepCloseDirect, stepClose:
 		list := s.connections(q.Vhost)
+		if q.Step == stepCloseDirect {
+			list = slices.DeleteFunc(attached(list), func(c *endpoint.Conn) bool { return c.Info().Exact })
+		}
 		if !x.admitted { // new clients are waiting for the end of the move
 			list = attached(list)
 		}
@@ -177,7 +190,7 @@ func (s *Service) Admit(vhost string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, x := range s.shares {
-		if x.Vhost == vhost && x.finished[stepClose] == nil && time.Since(x.began) > admitAfter {
+		if x.Vhost == vhost && !x.isClosing() && time.Since(x.began) > admitAfter {
 			x.admitted = true
 			return true
 		}
@@ -191,7 +204,7 @@ func (s *Service) Refusal(vhost string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, x := range s.shares {
-		if x.Vhost == vhost && x.finished[stepClose] != nil {
+		if x.Vhost == vhost && x.isClosing() {
 			return &session.Error{Code: core.CodeConnectionForced, Text: x.Reason}
 		}
 	}

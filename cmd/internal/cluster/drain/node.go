@@ -38,8 +38,6 @@ type Options struct {
 	StopTime func() time.Duration
 	// Stopping reports whether the node's stop has begun.
 	Stopping func() bool
-	// VhostHome returns the Raft groups of a vhost.
-	VhostHome func(vhost string) (session.Home, bool)
 }
 
 // Service drains the clients of its node, and coordinates the drains of all nodes.

@@ -163,10 +163,9 @@ func (s *Service) drainGroups(ctx, jobs context.Context, x *otherStop, ending []
 	s.locked(func() { x.refused = ending })
 	go s.readmit(ctx, x, ending)
 	closing := affected()
-	// Refused logins do not count, or clients that keep reconnecting would prolong the stop.
-	hadClients := slices.ContainsFunc(closing, func(c *endpoint.Conn) bool { return c.Session() != nil && !c.Ending() })
+	hadClients := slices.ContainsFunc(closing, func(c *endpoint.Conn) bool { return !c.Ending() })
 	s.locked(func() { x.progress.HadClients = hadClients })
-	// There is no further time for jobs, because a long refusal would outlast the leases of sidecars that must resume.
+	// There is no further time for jobs, because new clients are waiting.
 	s.disconnect(ctx, closing, endpoint.Disconnection{Why: session.Error{Text: quorumReason}, ConfirmWait: min(confirmWait, left/6)})
 }
 
@@ -177,37 +176,21 @@ func (s *Service) drainGroups(ctx, jobs context.Context, x *otherStop, ending []
 func (s *Service) clientsAtRisk(ending []uint64) func() []*endpoint.Conn {
 	listed := map[*endpoint.Conn]bool{}
 	newSince := time.Now().Add(-newClientTime)
-	// The new clients of the other groups are only waiting for their admission.
-	admitting := slices.DeleteFunc(slices.Clone(ending), func(id uint64) bool { return s.GroupRefusal(id) != nil })
 	return func() []*endpoint.Conn {
 		return slices.DeleteFunc(s.allConnections(), func(c *endpoint.Conn) bool {
-			switch info := c.Info(); {
-			case listed[c] || info.Exact: // a sidecar resends its publishes
-			case c.MayPublishUnconfirmed() || s.o.Stopping():
-				listed[c] = dependsOn(ending, s.groupsOf(c)...)
-			case info.Since.After(newSince):
-				listed[c] = dependsOn(admitting, s.groupsOf(c)...)
+			// A connection without a session may yet turn out to be a sidecar's, which resends its publishes.
+			if attached, ok := c.Session().(*session.Session); ok && dependsOn(ending, attached.Group()) {
+				info := c.Info()
+				listed[c] = listed[c] || (!info.Exact && (c.MayPublishUnconfirmed() || info.Since.After(newSince) || s.o.Stopping()))
 			}
 			return !listed[c]
 		})
 	}
 }
 
-// groupsOf returns the group of a connection's session, or else those in which it may be attaching.
-func (s *Service) groupsOf(c *endpoint.Conn) []uint64 {
-	if attached, ok := c.Session().(*session.Session); ok {
-		return []uint64{attached.Group()}
-	}
-	if home, ok := s.o.VhostHome(c.Vhost()); ok {
-		return home.Groups()
-	}
-	return nil
-}
-
-// dependsOn reports whether a client of the used groups needs one of the ending groups. Every client needs
-// the system group.
-func dependsOn(ending []uint64, used ...uint64) bool {
-	return slices.ContainsFunc(ending, func(id uint64) bool { return id == groups.System || slices.Contains(used, id) })
+// dependsOn reports whether a client of a group needs one of the ending groups. Every client needs the system group.
+func dependsOn(ending []uint64, used uint64) bool {
+	return slices.Contains(ending, groups.System) || slices.Contains(ending, used)
 }
 
 // readmit ends the refusal of each group once the group has a quorum and a leader again, or this node has noticed

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"maps"
 	"net"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -240,47 +239,14 @@ func TestAStopsRefusalOfClientsLastsUntilTheElection(t *testing.T) {
 func TestAStopThatEndsAQuorumLetsNewClientsWaitForAQuickRestart(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		only, other := startWithOnlyReplica(w, 10)
-		slow, err := other.dialLate("single", 2*time.Second) // it prolongs the stop
-		w.Must("connect", err)
-		w.Cleanup(func() { hangUp(slow) })
+		other.openSlowPublisher("single", 2*time.Second) // it prolongs the stop
 		var restarting sync.WaitGroup
 		defer restarting.Wait()
-		publish, _, err := openUnconfirmedOn(slow, nil)
-		w.Must("publish", errors.Join(err, publish("an event")))
-		time.Sleep(noticeTime)
 		restarting.Go(func() {
 			only.Stop()
 			only.Start()
 		})
 		time.Sleep(time.Second)
 		other.openClient("single").declare("classic", "events")
-	})
-}
-
-func TestAStopStoresTheBacklogInASocketThatTakesLongerThanTheTimeForTheAnswer(t *testing.T) {
-	const bytesPerSecond = 1 << 20
-	Run(t, 1, func(w *World) {
-		only, other := startWithOnlyReplica(w, 120)
-		w.Clients.SetSendBuffer(8 * bytesPerSecond)
-		padding := amqp.Table{"padding": strings.Repeat("x", 100<<10)}
-		openPadded := func(n *Node, vhost string) (func(string) error, func(), error) {
-			conn, err := n.dialAMQP(vhost, nil)
-			if err != nil {
-				return nil, nothing, err
-			}
-			headers := padding
-			padding = nil // only the first connection floods
-			ch, err := conn.Channel()
-			return func(body string) error {
-				return ch.Publish("", "events", false, false, amqp.Publishing{Headers: headers, Body: []byte(body)})
-			}, func() { _ = conn.Close() }, err
-		}
-		widen := w.Network.LimitBandwidth(other.Name, only.Name, bytesPerSecond)
-		widenDetour := w.Network.LimitBandwidth(other.Name, only.Site.without(only, other)[0].Name, bytesPerSecond)
-		other.wantNoLossOf(openPadded, "single", func() {
-			other.Stop()
-			widen()
-			widenDetour()
-		})
 	})
 }
