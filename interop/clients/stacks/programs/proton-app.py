@@ -51,10 +51,11 @@ def run_caller() -> None:
     calls = SyncRequestResponse(BlockingConnection(app.URL, timeout=app.CALL_SECONDS, virtual_host=VHOST), "calls")
 
     def call(number: str) -> str:
+        # A late or duplicate reply would use the only credit, which Proton renews only after a success.
+        calls.receiver.flow(max(10 - calls.receiver.credit, 0))
         try:
             return str(calls.call(Message(number)).body)
         except Timeout as error:
-            calls.receiver.flow(1)  # the late reply would use the only credit, which Proton renews only after a success
             raise TimeoutError from error
 
     app.each_request(call)
