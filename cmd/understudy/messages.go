@@ -62,7 +62,7 @@ func publishCommand() *cobra.Command {
 		Use:   "publish ROUTING-KEY [BODY]",
 		Short: "Publish a message and wait for its confirm",
 		Long: `Publish a message (BODY, or standard input if BODY is omitted) and wait for the broker to confirm it.
-The command fails if the message is not routed to any queue.`,
+The command fails if the message is not routed to any queue, or is not confirmed within 30 seconds.`,
 		Args: arguments(cobra.RangeArgs(1, 2)),
 	}
 	broker := amqpFlags(cmd)

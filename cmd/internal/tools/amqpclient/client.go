@@ -2,61 +2,31 @@ package amqpclient
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
-	"io/fs"
 	"strings"
-	"syscall"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
-
-	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
-)
-
-// Time limits for connecting to a broker, and for a publisher confirm.
-const (
-	DialTimeout    = 10 * time.Second
-	ConfirmTimeout = 30 * time.Second
 )
 
 // WithChannel runs f on a channel of a new connection.
 func WithChannel(url string, f func(*amqp.Channel) error) error {
-	if _, err := amqp.ParseURI(url); err != nil {
-		return console.Usagef("--amqp-url: expected amqp://USER:PASSWORD@HOST:PORT/VHOST, with special characters percent-encoded")
-	}
-	conn, err := amqp.DialConfig(url, amqp.Config{
-		Dial:       amqp.DefaultDial(DialTimeout),
-		Properties: amqp.Table{"connection_name": "understudy command line"},
-	})
+	conn, err := Dial(url, amqp.Config{Properties: amqp.Table{"connection_name": "understudy command line"}})
 	if err != nil {
-		return fmt.Errorf("cannot connect: %w (%s)", plain(err), adviceFor(err))
+		return err
 	}
-	defer conn.Close()
-	ch, err := conn.Channel()
+	return conn.withChannel(f)
+}
+
+// withChannel runs f on a new channel, and then ends the connection.
+func (c *Connection) withChannel(f func(*amqp.Channel) error) (err error) {
+	defer func() { err = c.End(err) }()
+	ch, err := c.Channel()
 	if err != nil {
 		return fmt.Errorf("open a channel: %w", err)
 	}
 	return plain(f(ch))
-}
-
-// adviceFor returns the remedy for a failure to connect.
-func adviceFor(err error) string {
-	switch {
-	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return "pass the broker's CA certificate with --amqp-ca"
-	case errors.As(err, new(*tls.CertificateVerificationError)):
-		return "the broker's certificate must be valid now, and name the host in --amqp-url"
-	case errors.As(err, new(tls.RecordHeaderError)):
-		return "this port does not use TLS: check the port in --amqp-url"
-	case errors.As(err, new(*fs.PathError)):
-		return "check the path of the certificate file"
-	case errors.Is(err, syscall.ECONNREFUSED):
-		return "is the node running? Use --amqp-url or understudy context set for another address"
-	}
-	return "check the host, user, password and vhost in --amqp-url"
 }
 
 // plain replaces the client library's wrapper in an error's text by the reply code and reason.
@@ -75,9 +45,7 @@ func Publish(ch *amqp.Channel, exchange, key string, m amqp.Publishing) error {
 	}
 	returned := ch.NotifyReturn(make(chan amqp.Return, 1))
 	closed := ch.NotifyClose(make(chan *amqp.Error, 1))
-	ctx, cancel := context.WithTimeout(context.Background(), ConfirmTimeout)
-	defer cancel()
-	confirm, err := ch.PublishWithDeferredConfirmWithContext(ctx, exchange, key, true, false, m)
+	confirm, err := ch.PublishWithDeferredConfirm(exchange, key, true, false, m)
 	if err != nil {
 		return err
 	}
@@ -85,8 +53,8 @@ func Publish(ch *amqp.Channel, exchange, key string, m amqp.Publishing) error {
 	case <-confirm.Done():
 	case err := <-closed:
 		return fmt.Errorf("not confirmed: %w", err)
-	case <-ctx.Done():
-		return fmt.Errorf("the message was not confirmed within %v: run understudy problems for the cause", ConfirmTimeout)
+	case <-time.After(ConfirmTimeout):
+		return fmt.Errorf("the message was %w, but may still be stored: run understudy problems for the cause", ErrUnconfirmed)
 	}
 	select {
 	case r := <-returned:

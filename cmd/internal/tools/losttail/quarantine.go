@@ -20,7 +20,7 @@ import (
 // quarantine is a connection to the vhost that receives the recovered messages. Its named session
 // remembers the sequence numbers that earlier runs have published.
 type quarantine struct {
-	conn            *amqp.Connection
+	conn            *amqpclient.Connection
 	ch              *amqp.Channel
 	queues          map[string]bool   // the queues that this run has declared
 	last            map[string]uint64 // by publisher name: the highest sequence number that earlier runs published
@@ -40,14 +40,13 @@ func openQuarantine(broker, source, vhost string) (*quarantine, error) {
 	properties["x-session-id"] = "lost-tail of " + source
 	properties["x-session-expiry"] = quarantineKept
 	properties["x-session-on-close"] = "keep"
-	conn, err := amqp.DialConfig(broker, amqp.Config{Vhost: vhost, Dial: amqp.DefaultDial(amqpclient.DialTimeout), Properties: properties})
+	conn, err := amqpclient.Dial(broker, amqp.Config{Vhost: vhost, Properties: properties})
 	if err != nil {
-		return nil, fmt.Errorf("connect to vhost %s: %w (check the host, user and password in --amqp-url)", vhost, err)
+		return nil, fmt.Errorf("vhost %s: %w", vhost, err)
 	}
 	q := &quarantine{conn: conn, queues: map[string]bool{}, last: map[string]uint64{}}
 	if err := q.open(); err != nil {
-		conn.Close() //nolint:errcheck // the error of open is the one to report
-		return nil, fmt.Errorf("vhost %s: %w", vhost, err)
+		return nil, fmt.Errorf("vhost %s: %w", vhost, conn.End(err))
 	}
 	return q, nil
 }
@@ -119,7 +118,7 @@ func (q *quarantine) settle(left int) error {
 		ok, err := next.WaitContext(ctx)
 		switch {
 		case err != nil:
-			return fmt.Errorf("not confirmed within %v; run the command again to resume", amqpclient.ConfirmTimeout)
+			return fmt.Errorf("%w; run the command again to resume", amqpclient.ErrUnconfirmed)
 		case !ok && q.conn.IsClosed():
 			return errors.New("the connection was lost; run the command again to resume")
 		case !ok:

@@ -64,16 +64,15 @@ type Counts struct {
 
 // Reinject publishes the unreplicated messages to a separate vhost of the new primary, and waits
 // for their confirms. The Tail must come from a call of Examine with strict set.
-func (t *Tail) Reinject(c *adminclient.Client, to Destination) (*Counts, error) {
+func (t *Tail) Reinject(c *adminclient.Client, to Destination) (_ *Counts, err error) {
 	x := reinjector{tail: t, all: to.All, pieces: map[largeKey][][]byte{}}
 	if err := quarantineVhost(c, t.cluster, to); err != nil {
 		return nil, err
 	}
-	var err error
 	if x.to, err = openQuarantine(to.Broker, t.cluster, to.Vhost); err != nil {
 		return nil, err
 	}
-	defer x.to.conn.Close()
+	defer func() { err = x.to.conn.End(err) }()
 	defer c.Status.Start(func() string { return "publishing to vhost " + to.Vhost })()
 	if err := t.each(t.from, x.entry); err != nil {
 		return nil, err
