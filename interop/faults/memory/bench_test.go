@@ -8,7 +8,6 @@ import (
 	"flag"
 	"fmt"
 	"os/exec"
-	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -17,6 +16,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/liveheap"
 )
 
 var messages = flag.Int("messages", 50_000_000, "the larger backlog of the benchmarks")
@@ -111,13 +111,9 @@ func probe(ctx context.Context, ch *amqp.Channel, longest *time.Duration) error 
 }
 
 func (s *site) liveHeap() (bytes float64) {
-	for range 2 { // emptying a sync.Pool takes two collections
-		text, err := s.first.Do(s.t.Context(), "GET", "/debug/pprof/heap?gc=1&debug=1", nil)
-		must(s.t, err)
-		bytes, err = strconv.ParseFloat(string(regexp.MustCompile(`# HeapAlloc = (\d+)`).FindSubmatch(text)[1]), 64)
-		must(s.t, err)
-	}
-	return bytes
+	heap, err := liveheap.Measure(s.t.Context(), s.first)
+	must(s.t, err)
+	return heap.Bytes
 }
 
 // TestTheMemoryOfEachKind reports the growth of the whole heap, with the store's caches. It also compares

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/liveheap"
 )
 
 const mebibyte = 1 << 20
@@ -27,9 +28,9 @@ type figure struct {
 var (
 	// The processes' figures depend on the Raft groups that a node leads, and on whether it takes the backups.
 	// After a rejoin, the store's buffers grow again by 32 MiB. The number of objects shows smaller leaks.
-	processFigures = map[string]figure{
-		"go_memstats_heap_alloc_bytes":  {"live heap, MiB", mebibyte, 48},
-		"go_memstats_heap_objects":      {"live objects, thousands", 1000, 20},
+	liveBytes     = figure{"live heap, MiB", mebibyte, 48}
+	liveObjects   = figure{"live objects, thousands", 1000, 20}
+	metricFigures = map[string]figure{
 		"process_resident_memory_bytes": {"resident memory, MiB", mebibyte, 96},
 		"go_goroutines":                 {"goroutines", 1, 20},
 		"process_open_fds":              {"open files", 1, 15},
@@ -67,22 +68,25 @@ func (r *rig) sample(into samples) {
 
 // sampleProcess takes the lowest of several readings, because clients and requests come and go.
 func (r *rig) sampleProcess(n *harness.Node, subject string, into samples) {
-	readings := map[string][]float64{}
+	readings := map[figure][]float64{}
 	for range 3 {
-		r.await(func(ctx context.Context) error {
-			_, err := n.Do(ctx, "GET", "/debug/pprof/heap?gc=1", nil) // collects the garbage
+		var heap liveheap.Heap
+		r.await(func(ctx context.Context) (err error) {
+			heap, err = liveheap.Measure(ctx, n)
 			return err
 		})
+		readings[liveBytes] = append(readings[liveBytes], heap.Bytes)
+		readings[liveObjects] = append(readings[liveObjects], heap.Objects)
 		metrics := r.metrics(n)
-		for name := range processFigures {
-			readings[name] = append(readings[name], metrics[name])
+		for name, f := range metricFigures {
+			readings[f] = append(readings[f], metrics[name])
 		}
 		time.Sleep(interval)
 	}
-	for name, f := range processFigures {
-		lowest := slices.Min(readings[name])
+	for f, values := range readings {
+		lowest := slices.Min(values)
 		if lowest == 0 {
-			r.t.Fatalf("%s has no metric %s", subject, name)
+			r.t.Fatalf("%s reports no value for %q", subject, f.name)
 		}
 		into.add(subject, f, lowest)
 	}
