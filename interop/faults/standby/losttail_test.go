@@ -127,6 +127,55 @@ func TestTheLostTailGoesIntoAQuarantineOnceHoweverOftenItIsPutThere(t *testing.T
 	}
 }
 
+// The tail has two queues, so the second one is declared while a publish is blocked.
+func TestTheRecoveryOfALostTailFailsDuringAnAlarmAndResumesAfterIt(t *testing.T) {
+	p := harness.StartPair(t, harness.PairOptions{Args: []string{"--groups", "1"}})
+	old, next := p.Source.Node(1), p.Standby.Node(1)
+	if err := p.WaitCaughtUp(harness.Patience); err != nil {
+		t.Fatal(err)
+	}
+	p.CutLinks()
+	put(t, old, "a")
+	publishRouted(t, old, amqp.Publishing{MessageId: "b"})
+	old.Kill9()
+	if _, err := next.Promote(t.Context(), "promote"); err != nil {
+		t.Fatal(err)
+	}
+	requireFreeDisk := func(size int64) {
+		if err := next.Put(t.Context(), "/api/node/alarm-limits", fmt.Sprintf(`{"disk_free_min":{"bytes":%d}}`, size)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	requireFreeDisk(1 << 50)
+	harness.Eventually(t, func(ctx context.Context) error {
+		_, err := next.Do(ctx, "GET", "/api/health/checks/alarms", nil)
+		if err == nil || !strings.Contains(err.Error(), "disk") {
+			return fmt.Errorf("the health check reports no disk alarm: %v", err)
+		}
+		return nil
+	})
+
+	args := []string{
+		"standby", "lost-tail", "--data", old.Data, "--into", "lost",
+		"--admin-url", "http://" + next.Admin, "--amqp-url", next.URL(),
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, harness.Binary(t), args...).CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "not confirmed within 30s; run the command again") {
+		t.Fatalf("during the alarm, lost-tail ends with %v and prints %q; want a timeout that names the remedy", err, out)
+	}
+
+	requireFreeDisk(0)
+	understudy(t, args...)
+	ch := channelTo(t, next, "lost")
+	for queue, id := range map[string]string{"work": "a", "routed": "b"} {
+		if got := all(t, ch, queue); len(got) != 1 || got[0].MessageId != id {
+			t.Errorf("queue %s has %v, want only message %s", queue, got, id)
+		}
+	}
+}
+
 func TestTheTailsMessagesTellTheVhostsOfOneGroupApart(t *testing.T) {
 	p := harness.StartPair(t, harness.PairOptions{Args: []string{"--groups", "1"}})
 	old, next := p.Source.Node(1), p.Standby.Node(1)

@@ -89,6 +89,11 @@ func (q *quarantine) put(p *lostPublish, queue string) error {
 		return nil
 	}
 	if !q.queues[queue] {
+		// The broker answers a declare only after the earlier publishes, and a declare has no timeout.
+		// Without this wait, the command would hang for as long as an alarm lasts.
+		if err := q.settle(0); err != nil {
+			return err
+		}
 		if _, err := q.ch.QueueDeclare(queue, true, false, false, false, nil); err != nil {
 			return fmt.Errorf("queue %s: %w", queue, err)
 		}
