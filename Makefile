@@ -70,7 +70,7 @@ binaries:
 
 .PHONY: run
 run: build ## a node on port 5672 with its data in ./understudy-data
-	exec bin/understudy serve
+	GODEBUG=schedtrace=2147483647 exec bin/understudy serve
 
 .PHONY: demo
 demo: build ## on this host: a node and a site die, and a client with no reconnect code notices only pauses
@@ -197,7 +197,7 @@ reference: ## write the tables of docs/reference.md from the code
 	$(GO) test -count=1 -p 1 -run 'TestTheManualHas|InTheManual' ./cmd/understudy ./cmd/internal/config/rabbitkeys ./cmd/internal/admin ./cmd/internal/monitor/telemetry ./cmd/internal/tools/preflight ./cmd/internal/tools/daemon -args -manual
 
 .PHONY: surface
-surface: ## add new exported names, flags, settings, routes, JSON fields and metrics to their records; removes none
+surface: ## rewrite the records of commands, flags, settings, routes, JSON fields and metrics
 	$(GO) test -count=1 -run TestSurfaceOf ./cmd/internal/testing/tidy ./cmd/understudy ./cmd/internal/admin ./cmd/internal/monitor/telemetry ./cmd/internal/tools/daemon -args -surface
 
 .PHONY: profile
@@ -205,7 +205,7 @@ profile: build ## write cmd/understudy/default.pgo, which guides the compiler; a
 	UNDERSTUDY_BINARY=$(CURDIR)/bin/understudy $(GO) test ./interop/bench -count=1 -run GuidesTheCompiler -args -guide=$(CURDIR)/cmd/understudy/default.pgo
 
 .PHONY: release
-release: ## write a release of the last commit to dist/: make release VERSION=0.7.0
+release: ## write a release of the last commit to dist/: make release VERSION=0.8.0
 	cd deploy && $(GO) run . -version "$(VERSION)"
 
 .PHONY: sign
@@ -221,8 +221,8 @@ govulncheck: build ## check the binary for known vulnerabilities; VULNDB=file://
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 $(if $(VULNDB),-db "$(VULNDB)") -mode binary bin/understudy
 
 # The long targets. cmd/internal/testing/runner/table.go lists their suites, and docs/develop.md their variables.
-RUNNER = GO=$(GO) exec bin/runner $@ $(if $(JOBS),-jobs=$(JOBS)) $(if $(JSON),-json=$(JSON)) $(if $(SEED),-seed=$(SEED))
-SUITES = $(RUNNER) -only='$(ONLY) $(CLIENT)' -runs=$(RUNS) $(if $(LIST),-list=$(LIST)) $(if $(RESUME),-resume=$(RESUME))
+RUNNER = GO=$(GO) exec bin/runner $@ $(if $(JOBS),-jobs=$(JOBS)) $(if $(SEED),-seed=$(SEED))
+SUITES = $(RUNNER) -only='$(ONLY) $(CLIENT)' -runs=$(RUNS) $(if $(LIST),-list=$(LIST))
 
 # Suites with real processes share the binaries, which each would otherwise build for itself.
 BINARIES = $(if $(LIST)$(and $(UNDERSTUDY_BINARY),$(UNDERSTUDY_POWERCUT_BINARY)),,$(MAKE) --no-print-directory binaries >&2;) \
@@ -234,9 +234,9 @@ runner:
 	@$(GO) build -o bin/runner ./cmd/internal/testing/runner
 
 .PHONY: simulate
-simulate: runner ## whole clusters in simulated time, for T (default 10m) or SEEDS=n; SEED=first TWICE=1 RACE=1 COVER=1 SHRINK=0 RESUME=1 PACKAGE= TEST= FLAGS=
+simulate: runner ## whole clusters in simulated time, for T (default 10m) or SEEDS=n; SEED=first TWICE=1 RACE=1 COVER=1 SHRINK=0 PACKAGE= TEST= FLAGS=
 	@$(RUNNER) -for=$(or $(T),0) -seeds=$(or $(SEEDS),0) -race=$(or $(RACE),0) -cover=$(or $(COVER),0) -shrink=$(or $(SHRINK),1) \
-	  -twice=$(or $(TWICE),0) -resume=$(or $(RESUME),0) -package=$(PACKAGE) -test='$(TEST)' -flags='$(FLAGS)'
+	  -twice=$(or $(TWICE),0) -package=$(PACKAGE) -test='$(TEST)' -flags='$(FLAGS)'
 
 PACKAGE = ./cmd/internal/testing/simulation
 
@@ -248,34 +248,45 @@ replay: ## repeat one run exactly, by the command that its failure has printed; 
 	  -test.v -test.run='^$(subst /,$$/^,$(or $(TEST),TestEverything))$$' $(FLAGS)
 
 .PHONY: race
-race: runner ## the unit tests under the race detector; ONLY=packages LIST=1 RESUME=1
+race: runner ## the unit tests under the race detector; ONLY=packages LIST=1
 	@$(SUITES)
 
 .PHONY: interop
-interop: runner ## real clients against one node and against three; CLIENT=suites LIST=1 RESUME=1
+interop: runner ## real clients against one node and against three; CLIENT=suites LIST=1
 	@$(BINARIES) $(SUITES)
 
 .PHONY: failover
-failover: runner ## real processes under load and faults, as root; ONLY=suites RUNS=n SEED=n LIST=1 RESUME=1
+failover: runner ## real processes under load and faults, as root; ONLY=suites RUNS=n SEED=n LIST=1
 	@$(BINARIES) $(SUITES) -state='$(STATE)'
 
 .PHONY: long
-long: runner ## backlog, reclamation, catching up, member replacement and random searches at full size; ONLY=suites LIST=1 RESUME=1
+long: runner ## backlog, reclamation, catching up, member replacement and random searches at full size; ONLY=suites LIST=1
 	@$(BINARIES) $(SUITES)
 
 .PHONY: fuzz
-fuzz: runner ## every fuzz target for T (default 30s) each; ONLY=targets or packages LIST=1 RESUME=1
+fuzz: runner ## every fuzz target for T (default 30s) each; ONLY=targets or packages LIST=1
 	@$(SUITES) -for=$(T)
 
 .PHONY: soak
 soak: runner ## a protected pair under load and faults for T (default 1h), which must leak nothing; SEED=n
 	@$(BINARIES) $(SUITES) -for=$(T)
 
-# The targets that this one runs must not inherit its variables.
+# The quick targets come first. Fuzzing comes last, because its findings are new files.
+PRERELEASE := test rest lint device macos cost race failover long interop soak simulate fuzz
+
+# The targets that this one runs must not inherit its variables. Each commit gets new seeds.
 .PHONY: prerelease
-prerelease: runner ## commit a new profile, and run every test that has not passed on the last commit; ONLY=targets KEEP=1 LIST=1
-	@unset MAKEFLAGS MAKEOVERRIDES ONLY CLIENT KEEP LIST JSON JOBS RESUME RUNS SEED T RECORD UNDERSTUDY_BINARY UNDERSTUDY_POWERCUT_BINARY; \
-	  $(RUNNER) -only='$(ONLY)' -keep=$(or $(KEEP),0) -list=$(or $(LIST),0) $(if $(RECORD),-logs='$(RECORD)')
+prerelease: ## run every test on the last commit, and continue after a failure; ONLY=targets
+	@unset MAKEFLAGS MAKEOVERRIDES ONLY CLIENT LIST JOBS RUNS SEED T UNDERSTUDY_BINARY UNDERSTUDY_POWERCUT_BINARY; \
+	commit=$$(git rev-parse HEAD); failed=; \
+	unchanged() { [ "$$(git rev-parse HEAD; git status --porcelain)" = $$commit ] || { echo "the working tree differs from $$commit"; exit 1; }; }; \
+	for target in $$(echo '$(or $(ONLY),$(PRERELEASE))' | tr , ' '); do \
+	  unchanged; \
+	  seeds=; [ $$target != simulate ] || seeds="SEED=$$((16#$${commit:0:10})) SEEDS=2000 SHRINK=0"; \
+	  $(MAKE) --no-print-directory $$target $$seeds || failed=$$failed,$$target; \
+	done; \
+	[ -z "$$failed" ] || { echo "not every target has passed; repeat the others with ONLY=$${failed#,}"; exit 1; }; \
+	unchanged; echo "passed on $$commit: $(or $(ONLY),$(PRERELEASE))"
 
 .PHONY: planted
 planted: ## check that the tests find the bugs of cmd/internal/testing/planted/bugs.yaml; ONLY=bugs

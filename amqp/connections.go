@@ -160,14 +160,6 @@ func (s *Server) CloseAll(reason string) {
 	}
 }
 
-// CloseSome closes up to n connections with 320 and reason.
-func (s *Server) CloseSome(n int, reason string) {
-	all := s.Endpoints()
-	for _, c := range all[:min(max(n, 0), len(all))] {
-		c.Close(reason)
-	}
-}
-
 // abortTimeout is how long Close waits for the connections' goroutines after it has closed their
 // sockets.
 const abortTimeout = time.Second

@@ -22,7 +22,6 @@ import (
 // closings are the ways in which a node closes clients that should connect again.
 var closings = map[string]func(*amqp.Server){
 	"all":  func(s *amqp.Server) { s.CloseAll("planned") },
-	"some": func(s *amqp.Server) { s.CloseSome(1, "planned") },
 	"stop": func(s *amqp.Server) { _ = s.Close(context.Background(), "planned") },
 	"drain": func(s *amqp.Server) {
 		s.Endpoints()[0].Disconnect(context.Background(), endpoint.Disconnection{Why: session.Error{Text: "planned"}})

@@ -2,8 +2,10 @@ package amqp_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -33,9 +35,7 @@ const node, group = 1, 1
 func newMemory(t testing.TB) *memory {
 	m := &memory{machine: core.New(group), entries: map[uint64][]byte{}}
 	m.broker = session.New(session.Options{
-		Node:     node,
-		Submit:   map[uint64]session.Submitter{group: m},
-		Contents: map[uint64]session.Contents{group: m},
+		Node: node,
 		VhostHome: func(v string) (session.Home, bool) {
 			return session.Home{Group: group}, v == "/"
 		},
@@ -44,6 +44,7 @@ func newMemory(t testing.TB) *memory {
 	m.control(t, &entry.NodeUp{Node: node, Nonce: 1})
 	m.control(t, &entry.LeaderUp{Node: node, Term: 1})
 	m.control(t, &entry.VhostCreate{ID: "v", Name: "/"})
+	m.broker.AddGroup(group, m, m)
 	m.broker.Registered(group, 1)
 	return m
 }
@@ -59,6 +60,20 @@ func (m *memory) control(t testing.TB, cmd entry.Command) {
 
 // SubmitLater implements session.Submitter.
 func (m *memory) SubmitLater(commands []byte, n int) error { return m.Submit(commands, n) }
+
+func (m *memory) SubmitJoined(pieces [][]byte, n int) error {
+	return m.Submit(slices.Concat(pieces...), n)
+}
+
+func (m *memory) SubmitRelaxed(b []byte, n int, later bool) error {
+	if later {
+		return m.SubmitLater(b, n)
+	}
+	return m.Submit(b, n)
+}
+
+// Preview makes every reply come from the log.
+func (*memory) Preview(core.PreviewRequest) core.Preview { return core.Preview{} }
 
 // Submit implements session.Submitter.
 func (m *memory) Submit(commands []byte, _ int) error {
@@ -92,12 +107,20 @@ func (m *memory) apply(incarnation, seq uint64, commands []byte) error {
 	return m.apply(0, 0, read)
 }
 
-// View calls f with the state machine. Sessions use it to find queues, exchanges and bindings that
-// an earlier release created.
+// View calls f with the state machine.
 func (m *memory) View(f func(*core.Machine)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	f(m.machine)
+}
+
+func (*memory) Remote() bool { return false }
+
+func (*memory) FetchContents([]message.Part) ([][]byte, error) { return nil, errors.ErrUnsupported }
+
+func (m *memory) Has(x session.Stored) (there bool) {
+	m.View(func(machine *core.Machine) { there = x.In(machine) })
+	return there
 }
 
 // Content implements session.Contents.
@@ -145,7 +168,7 @@ func (m *memory) look() endpoint.Look {
 func serve(t testing.TB, change func(*amqp.Options)) (*amqp.Server, *memory, string) {
 	t.Helper()
 	m := newMemory(t)
-	logins := auth.New(auth.Options{Users: auth.DefaultUsers("guest", "guest")})
+	logins := auth.New(auth.Options{Users: auth.Static{"guest": {Name: "guest", PasswordHash: auth.HashPassword("guest")}}})
 	o := amqp.Options{Endpoint: endpoint.Options{
 		Attach: endpoint.Sessions(m.broker),
 		Authenticate: func(user, password string, peer net.Addr) (string, error) {
@@ -163,7 +186,7 @@ func serve(t testing.TB, change func(*amqp.Options)) (*amqp.Server, *memory, str
 		t.Fatal(err)
 	}
 	served := make(chan error, 1)
-	go func() { served <- s.Serve(context.Background(), l, nil) }()
+	go func() { served <- s.ServePort(context.Background(), l, amqp.Port{Protocol: amqp.AMQP}) }()
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()

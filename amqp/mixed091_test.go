@@ -164,7 +164,7 @@ func (c *mixed091) publish(x *mixed) {
 	c.outcomes, c.returned = nil, nil
 	c.write(wire091.AppendBody(b, 1, []byte(m.body)))
 	got, _, _ := c.until(wire091.IDBasicAck, wire091.IDBasicNack)
-	routed, taken := x.mixedModel.publish(m, exchange, key)
+	routed, taken := x.mixedModel.publish(m, exchange, key, false)
 	if want := map[bool]wire091.ID{true: wire091.IDBasicAck, false: wire091.IDBasicNack}[taken]; got != want {
 		x.t.Errorf("the publish is answered by %s, want %s", got, want)
 	}

@@ -223,7 +223,7 @@ func (c *mixed10) publish(x *mixed) {
 	x.did("%s publishes to %s over link %d, settled %v: %.500v", c.name, address, handle, settled, m.over091())
 	c.sent++
 	c.transfer(&wire.Transfer{Handle: handle, DeliveryID: wire.Some(id), DeliveryTag: []byte{1}, Settled: settled}, m.encoded(x.rng))
-	routed, taken := x.mixedModel.publish(m, exchange, key)
+	routed, taken := x.mixedModel.publish(m, exchange, key, settled)
 	if !settled {
 		want := wire.CodeAccepted
 		switch {

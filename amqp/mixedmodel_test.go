@@ -113,12 +113,12 @@ func (q *mixedQueue) put(x *stored) {
 }
 
 // publish publishes a message to an exchange of the model.
-func (m *mixedModel) publish(x content, exchange, key string) (routed, taken bool) {
+func (m *mixedModel) publish(x content, exchange, key string, settled bool) (routed, taken bool) {
 	if wait := x.route().delay; exchange == "later" && wait > 0 {
 		m.waits = append(m.waits, &waiting{x, m.now + int64(wait), exchange, key})
 		return true, true
 	}
-	return m.enter(x, exchange, key, false)
+	return m.enter(x, exchange, key, false, settled)
 }
 
 // arrive enqueues the delayed messages that are due.
@@ -126,7 +126,7 @@ func (m *mixedModel) arrive() {
 	m.waits = slices.DeleteFunc(m.waits, func(x *waiting) bool {
 		over := x.until <= m.now
 		if over {
-			m.enter(x.content, x.exchange, x.key, true)
+			m.enter(x.content, x.exchange, x.key, true, true)
 			for m.matchOne() { // a waiting consumer gets each message before the next arrives, regardless of priority
 			}
 		}
@@ -134,8 +134,9 @@ func (m *mixedModel) arrive() {
 	})
 }
 
-// enter adds a message to all of its queues, or to none if one of them refuses it.
-func (m *mixedModel) enter(x content, exchange, key string, waited bool) (routed, taken bool) {
+// enter adds a message to all of its queues, or to none if one of them refuses it. If its publisher awaits no
+// outcome, only that queue misses it.
+func (m *mixedModel) enter(x content, exchange, key string, waited, settled bool) (routed, taken bool) {
 	r := x.route()
 	var to []*mixedQueue
 	for _, q := range m.queues {
@@ -145,10 +146,11 @@ func (m *mixedModel) enter(x content, exchange, key string, waited bool) (routed
 			to = append(to, q)
 		}
 	}
-	if slices.ContainsFunc(to, func(q *mixedQueue) bool { return q.refuses && len(q.ready) >= q.limit }) {
+	full := func(q *mixedQueue) bool { return q.refuses && len(q.ready) >= q.limit }
+	if !settled && slices.ContainsFunc(to, full) {
 		return true, false
 	}
-	for _, q := range to {
+	for _, q := range slices.DeleteFunc(slices.Clone(to), full) {
 		s := &stored{
 			content:  x,
 			exchange: exchange,

@@ -82,7 +82,7 @@ func (p *servedPort) options(base *endpoint.Options) *endpoint.Options {
 
 // openAMQP reads a client's protocol header, and returns its endpoint, or nil on failure.
 func (s *Server) openAMQP(nc net.Conn, o *endpoint.Options, since time.Time) *endpoint.Conn {
-	p, err := sniff(nc, s.protocols, since.Add(o.HandshakeTimeout))
+	p, err := sniff(nc, since.Add(o.HandshakeTimeout))
 	if err != nil {
 		if input, ok := errors.AsType[headerError](err); ok {
 			s.opts.Balancers.ExplainRefusal(nc, string(input))
@@ -95,7 +95,7 @@ func (s *Server) openAMQP(nc net.Conn, o *endpoint.Options, since time.Time) *en
 		s.opts.Logger.Debug("turned an AMQP 1.0 client away, because this node serves no clients", "peer", nc.RemoteAddr().String())
 		return nil
 	}
-	return s.newConn(nc, since, o, p.speak)
+	return endpoint.NewConn(nc, since, o, p.speak)
 }
 
 // open returns the endpoint of a client whose TLS handshake, if any, is complete, or nil on

@@ -15,7 +15,6 @@ import (
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/internal/admission"
 	"github.com/understudy-mq/understudy/amqp/listener"
-	v091 "github.com/understudy-mq/understudy/amqp/v091"
 	"github.com/understudy-mq/understudy/internal/crowd"
 	"github.com/understudy-mq/understudy/internal/fair"
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -23,13 +22,6 @@ import (
 
 // Options configure a Server. Zero values select the defaults.
 type Options struct {
-	// V091, if it is not zero, takes the place of Endpoint; the server then speaks AMQP 0-9-1 only.
-	//
-	// Deprecated: Use Endpoint.
-	//
-	//lint:ignore SA1019 The field is deprecated together with its type.
-	V091 v091.Options
-
 	Endpoint            endpoint.Options
 	ConnectionsMax      func() int    // connections that the open-file limit allows, logged in or not; nil means unlimited
 	HandshakesMax       int           // maximum connections in their handshake; default 1024
@@ -53,10 +45,8 @@ type ConnectionInfo = endpoint.Info
 type Server struct {
 	opts       Options
 	endpoint   atomic.Pointer[endpoint.Options] // for new connections; SetLimits replaces it
-	protocols  []protocol
-	newConn    connMaker
-	arrivals   fair.Room                // the connections that are not open yet
-	starts     *crowd.Line[fair.Source] // starts the goroutines of new connections
+	arrivals   fair.Room                        // the connections that are not open yet
+	starts     *crowd.Line[fair.Source]         // starts the goroutines of new connections
 	gate       *admission.Gate
 	handshakes *fair.Turns // for those that have begun their handshake
 
@@ -81,9 +71,8 @@ func New(o Options) *Server {
 		o.Endpoint.Losses = crowd.New[string](o.Runnable)
 	}
 	o.Endpoint.EnsureDefaults()
-	spoken, newConn := o.dialect()
 	s := &Server{
-		opts: o, protocols: spoken, newConn: newConn,
+		opts:       o,
 		starts:     crowd.New[fair.Source](o.Runnable),
 		gate:       admission.New(admission.ArrivalInterval, o.Runnable),
 		handshakes: fair.NewTurns(o.HandshakesMax),
@@ -105,13 +94,8 @@ func (s *Server) SetLimits(tuning endpoint.Tuning, maxMessageBytes uint64) {
 // Streams returns the counts of the deliveries from streams to the server's clients.
 func (s *Server) Streams() *endpoint.StreamCounts { return s.opts.Endpoint.Streams }
 
-// Serve accepts AMQP clients on port until ctx ends or the server is closed, and then closes port
-// and returns nil. If t is not nil, clients must use TLS.
-func (s *Server) Serve(ctx context.Context, port net.Listener, t *tls.Config) error {
-	return s.ServePort(ctx, port, Port{Protocol: AMQP, TLS: t})
-}
-
-// ServePort is Serve for any protocol. All listeners share the limits on connections.
+// ServePort accepts clients on port until ctx ends or the server is closed, and then closes port
+// and returns nil. All listeners share the limits on connections.
 func (s *Server) ServePort(ctx context.Context, port net.Listener, p Port) error {
 	if p.Protocol != AMQP && frontEnds[p.Protocol].speak == nil {
 		return errors.Join(fmt.Errorf("the protocol %q is unknown", p.Protocol), port.Close())

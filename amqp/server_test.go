@@ -71,7 +71,7 @@ func serveInMemory(t *testing.T, change func(*amqp.Options), config *tls.Config,
 		}
 		s, l := amqp.New(o), listenInMemory()
 		served := make(chan error, 1)
-		go func() { served <- s.Serve(t.Context(), l, config) }()
+		go func() { served <- s.ServePort(t.Context(), l, amqp.Port{Protocol: amqp.AMQP, TLS: config}) }()
 		body(s, l)
 		if err := s.Close(context.Background(), "shutdown"); err != nil {
 			t.Error(err)
@@ -102,7 +102,8 @@ func TestErrorsOfAcceptDoNotEndTheServer(t *testing.T) {
 		s, l := amqp.New(amqp.Options{}), listenInMemory()
 		served := make(chan error, 1)
 		go func() {
-			served <- s.Serve(t.Context(), &unwell{l, []error{syscall.ENOMEM, syscall.EPERM, syscall.EHOSTUNREACH}}, nil)
+			port := &unwell{l, []error{syscall.ENOMEM, syscall.EPERM, syscall.EHOSTUNREACH}}
+			served <- s.ServePort(t.Context(), port, amqp.Port{Protocol: amqp.AMQP})
 		}()
 		time.Sleep(time.Minute)
 		select {
@@ -269,11 +270,14 @@ func TestConnectionsWithoutAHeaderDoNotHoldUpClose(t *testing.T) {
 // silentSession is a fake session that produces no events.
 type silentSession struct{ endpoint.Session }
 
-func (silentSession) Flush() error      { return nil }
-func (silentSession) FlushLater() error { return nil }
-func (silentSession) End()              {}
-func (silentSession) Detach()           {}
-func (silentSession) Answered()         {}
+func (silentSession) Flush() error           { return nil }
+func (silentSession) FlushLater() error      { return nil }
+func (silentSession) Close() error           { return nil }
+func (silentSession) Group() uint64          { return 0 }
+func (silentSession) Expect([]session.Event) {}
+func (silentSession) End()                   {}
+func (silentSession) Detach()                {}
+func (silentSession) Answered()              {}
 
 func (silentSession) Grant() session.Grant { return session.Grant{} }
 
@@ -318,7 +322,7 @@ func TestServeOfAClosedServerTakesNobody(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := listenInMemory()
-	if err := s.Serve(t.Context(), l, nil); err != nil {
+	if err := s.ServePort(t.Context(), l, amqp.Port{Protocol: amqp.AMQP}); err != nil {
 		t.Error(err)
 	}
 	select {
@@ -357,10 +361,10 @@ func TestClientsAreServedOverTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	go s.Serve(context.Background(), l, &tls.Config{
+	go s.ServePort(context.Background(), l, amqp.Port{Protocol: amqp.AMQP, TLS: &tls.Config{
 		Certificates: []tls.Certificate{certificate},
 		MinVersion:   tls.VersionTLS12,
-	}) //nolint:errcheck // serve waits for it
+	}}) //nolint:errcheck // serve waits for it
 	roots := x509.NewCertPool()
 	roots.AddCert(certificate.Leaf)
 	c, err := client.DialTLS("amqps://guest:guest@"+l.Addr().String()+"/", &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12})

@@ -38,7 +38,7 @@ func (e headerError) Error() string { return fmt.Sprintf("protocol header begins
 // sniff reads a connection's protocol header and returns the matching protocol. As soon as the
 // input cannot be a supported header, it replies with the header of AMQP 0-9-1 and returns an error
 // that quotes the input.
-func sniff(c net.Conn, protocols []protocol, until time.Time) (*protocol, error) {
+func sniff(c net.Conn, until time.Time) (*protocol, error) {
 	_ = c.SetDeadline(until)
 	var b [len(v091.Header)]byte
 	for n := 0; ; {

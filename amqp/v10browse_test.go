@@ -167,7 +167,7 @@ func TestAMessageAboveTheReceiversMaxSizeStaysInItsQueue(t *testing.T) {
 		}
 		waitFor(t, func() bool {
 			q, _ := m.look().Queue("/", "q")
-			return q.Consumers == 0
+			return q.Consumers == 0 && int(q.Ready) == x.left // unsent deliveries return after the consumer has ended
 		})
 		m.wantReady(t, "q", x.left)
 	}

@@ -26,7 +26,7 @@ func pipeRaw10(t *testing.T) *raw10 {
 		o.Endpoint.Authenticate = func(user, _ string, _ net.Addr) (string, error) { return user, nil }
 	})
 	l := listenInMemory()
-	go s.Serve(context.Background(), l, nil) //nolint:errcheck // serve waits for it
+	go s.ServePort(context.Background(), l, amqp.Port{Protocol: amqp.AMQP}) //nolint:errcheck // serve waits for it
 	return speakRaw10(t, l.dial(), opened()).begin()
 }
 

@@ -1,15 +1,11 @@
 package amqp_test
 
 import (
-	"context"
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/amqp"
-	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
-	"github.com/understudy-mq/understudy/session"
 )
 
 var noLocal10 = pairs10(amqp10.Symbol("no-local"), amqp10.Described{Descriptor: uint64(0x468C00000003), Value: "NoLocalFilter{}"})
@@ -188,23 +184,6 @@ func TestANamedSessionSubscribesAgainAfterItsConnectionWasLost(t *testing.T) {
 		sendsTo(t, address, "/topic/news", "x")
 		if c.drains(0) != "x" {
 			t.Error("the subscriber does not get the message")
-		}
-	}
-}
-
-func TestBrowsingAndNoLocalAreRefusedBelowFeatureLevel3(t *testing.T) {
-	_, _, address := serve(t, func(o *amqp.Options) {
-		attach := o.Endpoint.Attach
-		o.Endpoint.Attach = func(ctx context.Context, a session.Attach, e session.Endpoint) (endpoint.Session, error) {
-			a.Client = nil // below feature level 3, the session ignores Client
-			return attach(ctx, a, e)
-		}
-	})
-	c := connectAs(t, address, "c")
-	for _, source := range []*wire.Source{browser10("q"), {Address: address10("/topic/news"), Filter: noLocal10}} {
-		if e := c.refuses(&wire.Attach{Name: "l", Receiver: true, Source: terminus(source)}); !strings.Contains(e.Description,
-			"feature level 3") {
-			t.Errorf("refused with %+v", e)
 		}
 	}
 }

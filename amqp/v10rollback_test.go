@@ -56,6 +56,37 @@ func TestARefusedMessageUndoesItsTransaction(t *testing.T) {
 	}
 }
 
+func TestAnIncompleteMessageUndoesItsTransaction(t *testing.T) {
+	_, m, address := serve(t, nil)
+	c := connectRaw10(t, address, opened()).begin()
+	c.coordinates(0)
+	c.publishes(1, "q", 0)
+	id := c.declare(0, 0)
+	big := data10(strings.Repeat("x", 600<<10))
+	state := terminus(&wire.TransactionalState{TransactionID: id})
+	x := &wire.Transfer{Handle: 1, DeliveryID: wire.Some(1), DeliveryTag: []byte{1}, State: state, More: true}
+	c.transfer(x, big[:100])
+	var outcome wire.Rejected
+	if d := c.control(0, 2, &wire.Discharge{TransactionID: id}); wire.Decode(d.State, &outcome) != nil ||
+		errorIn(t, outcome.Error).Condition != "amqp:transaction:rollback" {
+		t.Errorf("the commit is answered by %+v", d)
+	}
+
+	next := c.declare(0, 3) // it may get the first transaction's channel
+	for big = big[100:]; len(big) > 60000; big = big[60000:] {
+		c.transfer(x, big[:60000])
+	}
+	x.More = false
+	c.transfer(x, big)
+	expect[wire.Disposition](c)
+	if d := c.control(0, 4, &wire.Discharge{TransactionID: next}); !wire.Is(d.State, wire.CodeAccepted) {
+		t.Errorf("the next commit is answered by %+v", d)
+	}
+	if q, _ := m.look().Queue("/", "q"); q.Ready != 0 {
+		t.Error("the next transaction has published the message")
+	}
+}
+
 // Covers a problem reported in apache/artemis#2803; ART-2458
 func TestARollbackReturnsDeliveriesInTheirOrder(t *testing.T) {
 	_, _, address := serve(t, nil)

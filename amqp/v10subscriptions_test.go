@@ -160,3 +160,29 @@ func TestASubscriptionOfAnEarlierReleaseKeepsItsLongQueue(t *testing.T) {
 		t.Error("unsubscribing leaves the queue")
 	}
 }
+
+func TestOnlyASuccessfulChangeOfTopicEmptiesASubscription(t *testing.T) {
+	_, _, address := serve(t, nil)
+	c := connectAs(t, address, "app")
+	c.receivesFrom(0, "s", durableTopic("/topic/news"))
+	c.detaches(0, false)
+	sendsTo(t, address, "/topic/news", "kept")
+
+	missing := durableTopic("/exchange/missing/news")
+	c.send(0, &wire.Attach{Name: "s", Handle: 1, Receiver: true, Source: terminus(missing), Target: terminus(&wire.Target{})})
+	if a := expect[wire.Attach](c); a.Source != nil {
+		t.Fatal("a missing exchange is accepted")
+	}
+	operator := channel(t, dial(t, address))
+	if err := operator.QueueBind("subscription.app.s", "sport", "amq.topic", false, nil); err != nil {
+		t.Fatal(err)
+	}
+	if err := operator.QueueUnbind("subscription.app.s", "news", "amq.topic", nil); err != nil {
+		t.Fatal(err)
+	}
+	c = connectAs(t, address, "app")
+	c.receivesFrom(0, "s", durableTopic("/topic/news"))
+	if got := c.drains(0); got != "kept" {
+		t.Errorf("the subscription holds %q", got)
+	}
+}

@@ -38,7 +38,7 @@ type annotationData struct {
 	Deaths      []Death // most recent first, one per queue and reason
 	Waited      bool    // a delayed exchange has delayed the message
 	Lowest      bool    // the priority was explicitly 0: see rank
-	Spread      uint32  // copies made by dead-lettering since a client last rejected the message; 0 means one
+	Spread      uint32  // copies made by dead-lettering since the last reject or move; 0 means one
 
 	EarlierFailures uint32 // failed deliveries in the queues that it died in
 }
@@ -51,6 +51,7 @@ type Death struct {
 	Count     uint64
 	Time      int64 // of the first such death, in Unix seconds
 	Published bool  // exchange, keys and expiration were those that the message was published with
+	Redriven  bool  // an operator has moved the message since
 	Exchange  string
 	Keys      []string
 }
@@ -122,7 +123,7 @@ func (d *Death) code(c *rowCoder) {
 	c.str(&d.Reason)
 	c.u64(&d.Count)
 	c.i64(&d.Time)
-	c.boolean(&d.Published)
+	c.booleans(&d.Published, &d.Redriven)
 	c.str(&d.Exchange)
 	c.strs(&d.Keys)
 }
@@ -163,7 +164,7 @@ func (t *annotationData) equal(o *annotationData) bool {
 
 func (d Death) equal(o Death) bool {
 	return d.Time == o.Time && d.Count == o.Count && d.Queue == o.Queue && d.Reason == o.Reason && d.Published == o.Published &&
-		d.Exchange == o.Exchange && slices.Equal(d.Keys, o.Keys)
+		d.Redriven == o.Redriven && d.Exchange == o.Exchange && slices.Equal(d.Keys, o.Keys)
 }
 
 // sharing caches recent annotation data, so that equal values share memory. It is not replicated.

@@ -58,7 +58,7 @@ func withDeadLetters(t *testing.T, letters int) *core.Machine {
 	for i := range uint64(letters / 1000) {
 		var commands []byte
 		for j := range 1000 {
-			commands = entry.AppendPublish(commands, &entry.Publish{Ref: ref, Record: records[j%2]})
+			commands = entry.Append(commands, &entry.Publish{Ref: ref, Record: records[j%2]})
 		}
 		_, _, seq := m.Incarnation(1)
 		if err := m.Apply(1000+i, coretest.Entry(1+int64(i), entry.Batch{Node: 1, Incarnation: 1, Seq: seq + 1, Commands: commands}),

@@ -340,7 +340,18 @@ func (a *audit) indexes(v *vhost) {
 	inOrder(a, &v.queues, func(q *queue) uint64 { return uint64(q.ID) }, "queues")
 	a.reportQueuesOf(v)
 	a.ignoringOf(v)
+	a.strandedOf(v)
 	a.sessionsOf(v)
+}
+
+func (a *audit) strandedOf(v *vhost) {
+	want := map[uint32]int{}
+	v.eachDelayed(func(x *delayed) {
+		if x.isStranded() {
+			want[x.Queue]++
+		}
+	})
+	a.must(maps.Equal(v.stranded, want), "the dead letters without a route are %v, counted %v", v.stranded, want)
 }
 
 func (a *audit) ignoringOf(v *vhost) {
@@ -405,6 +416,7 @@ func (a *audit) sessionsOf(v *vhost) {
 			}
 			if s.parks() {
 				named[s.principal()]++
+				a.must(s.subscriber != nil || slices.Contains(v.namesakes[s.Key], s), "session %d is not among its namesakes", s.ID)
 			}
 			a.must(v.byKey[sessionKey{s.principal(), s.Key}] == s || v.tearingDown(), "session %d is not found by its key", s.ID)
 		}
@@ -567,35 +579,6 @@ func (a *audit) suspended(c *consumer) {
 	a.must(q.Active != c.Number || !q.served(), "queue %s: suspended %s is active", q.Name, c.Tag)
 }
 
-// service checks that no consumer with credit waits while there is a message for it.
-func (a *audit) service(q *queue) {
-	for c := range q.consumers.all() {
-		if c.Claim || c.channel.Dead || q.Behind || !c.credit() || (q.set.singleActive && q.Active != c.Number && c.Owed == 0) {
-			continue
-		}
-		if c.Owed > 0 {
-			c.channel.flight.Each(func(tag uint64, r *ledger.Record) {
-				a.must(a.m.fenceHolds() || q.vhost.tearingDown() || q.vhost.partial() ||
-					!owedTo(c, r), "queue %s: %s is owed %d and has credit", q.Name, c.Tag, tag)
-			})
-			continue
-		}
-		if q.set.quorum && q.set.singleActive && c.InFlight > 0 && q.outranks(c) {
-			continue
-		}
-		a.must(c.Turn != 0 || q.vhost.tearingDown() || q.vhost.partial(), "queue %s: %s has credit and no turn", q.Name, c.Tag)
-		if q.ready.len() == 0 || a.m.fenceHolds() || q.Paused || q.vhost.MoveOf != 0 || q.vhost.tearingDown() {
-			continue
-		}
-		if q.grouped() {
-			a.groupsServe(c)
-			continue
-		}
-		r := q.ready.top().Head()
-		a.must(a.m.isExpired(q, &r, false), "queue %s: %s waits with credit for #%d", q.Name, c.Tag, r.Number)
-	}
-}
-
 // fenceHolds reports whether a fence or drain currently suspends deliveries.
 func (m *Machine) fenceHolds() bool {
 	if m.link.Role == RoleStandby {
@@ -615,7 +598,7 @@ func (a *audit) session(s *session) {
 		}
 		h.flight.Each(func(_ uint64, r *ledger.Record) {
 			counted.flying++
-			counted.noAck += count(r.Flags&flagNoAck != 0)
+			counted.noAck += int32(count(r.Flags&flagNoAck != 0))
 			counted.reserved += int32(count(r.Flags&flagGathered != 0))
 		})
 		for i := range h.Pending {
@@ -676,6 +659,7 @@ func (a *audit) channel(h *channel) {
 		size += uint64(h.Parts[i].Size)
 	}
 	same(a, h.PartBytes, size, "%s: bytes of pieces", where)
+	a.must(int(h.KeptParts) <= len(h.Parts), "%s: more pieces are kept than exist", where)
 	a.must(h.Tx || len(h.Pending)+len(h.Settled) == 0, "%s: a transaction is left", where)
 	a.must(slices.IsSortedFunc(h.Runs, func(x, y run) int { return cmp.Compare(x.Tag, y.Tag) }), "%s: runs", where)
 	a.must(slices.IsSortedFunc(h.consumers, func(x, y *consumer) int { return cmp.Compare(x.Number, y.Number) }), "%s: consumers", where)

@@ -104,6 +104,7 @@ func (a *audit) packedDelayed(x *delayed) {
 func (a *audit) delayedCounts(v *vhost) {
 	at := map[string]int{}
 	total := 0
+	restored := 0
 	inQueue := map[uint32]int{}
 	scheduled := map[uint32]scheduledSum{}
 	v.eachDelayed(func(x *delayed) {
@@ -116,6 +117,9 @@ func (a *audit) delayedCounts(v *vhost) {
 			at[x.Exchange]++
 			total++
 		}
+		if x.Restored {
+			restored++
+		}
 	})
 	for q := range v.queues.all() {
 		same(a, q.delayed.len(), inQueue[q.ID], "delayed messages of %s", q.Name)
@@ -123,6 +127,7 @@ func (a *audit) delayedCounts(v *vhost) {
 	}
 	a.must(maps.Equal(v.delayedAt, at), "messages at delayed exchanges are %v, counted %v", v.delayedAt, at)
 	same(a, v.delayedTotal, total, "messages at delayed exchanges")
+	same(a, v.delayedRestored, restored, "restored messages at delayed exchanges")
 }
 
 func (a *audit) sessionCounts(v *vhost) {

@@ -53,6 +53,7 @@ func (a *audit) topics(v *vhost) {
 	same(a, v.noLocal, noLocal, "no-local queues and subscriptions")
 	a.must(maps.EqualFunc(v.filters, rebuilt.filters, sameUses), "the index of filters differs from the subscriptions")
 	same(a, v.oddFilters, rebuilt.oddFilters, "filters that are not plain")
+	same(a, v.sizeLimits, rebuilt.sizeLimits, "subscriptions with a size limit")
 	for key, s := range v.subscribers {
 		a.must(!s.gone && s.Key == key, "subscriber %q has ended", key)
 	}

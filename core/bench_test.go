@@ -83,7 +83,7 @@ func benchLife(b *testing.B, exchange string, multiple bool, arguments []byte, i
 	round := func() {
 		commands = commands[:0]
 		for range benchBatch {
-			commands = entry.AppendPublish(commands, &publish)
+			commands = entry.Append(commands, &publish)
 		}
 		batch(commands)
 		commands = commands[:0]
@@ -115,7 +115,7 @@ func BenchmarkLoad(b *testing.B) {
 	for i := range uint64(1000) {
 		var commands []byte
 		for range 500 {
-			commands = entry.AppendPublish(commands, &entry.Publish{Ref: ref, Record: record})
+			commands = entry.Append(commands, &entry.Publish{Ref: ref, Record: record})
 		}
 		_, _, seq := m.Incarnation(1)
 		if err := m.Apply(100+i, coretest.Entry(1, entry.Batch{Node: 1, Incarnation: 1, Seq: seq + 1, Commands: commands}),
@@ -183,7 +183,7 @@ func BenchmarkDeletedVhost(b *testing.B) {
 		})
 		for i := range waiting {
 			record := coretest.Record("later", "q", table("x-delay", int32(10_000_000+i)), "x")
-			if commands = entry.AppendPublish(commands, &entry.Publish{Ref: ref, Record: record}); i%1000 == 999 {
+			if commands = entry.Append(commands, &entry.Publish{Ref: ref, Record: record}); i%1000 == 999 {
 				_, _, seq := m.Incarnation(1)
 				apply(entry.Batch{Node: 1, Incarnation: 1, Seq: seq + 1, Commands: commands})
 				commands = nil

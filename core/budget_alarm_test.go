@@ -36,10 +36,10 @@ func (x *tenant) raiseAlarm() *alarm {
 	a := &alarm{x: x}
 	a.broker = session.New(session.Options{
 		Node:      1,
-		Submit:    map[uint64]session.Submitter{1: a},
 		VhostHome: func(string) (session.Home, bool) { return session.Home{Group: 1}, true },
 		Presence:  a.presence,
 	})
+	a.broker.AddGroup(1, a, nil)
 	a.broker.Registered(1, 1)
 	var err error
 	if a.session, err = a.broker.Attach(context.Background(), session.Attach{Vhost: "/"}, silentEndpoint{}); err != nil {
@@ -80,6 +80,20 @@ func (a *alarm) Submit(commands []byte, _ int) error {
 
 // SubmitLater implements session.Submitter.
 func (a *alarm) SubmitLater(commands []byte, n int) error { return a.Submit(commands, n) }
+
+func (a *alarm) SubmitJoined(pieces [][]byte, n int) error {
+	return a.Submit(slices.Concat(pieces...), n)
+}
+
+func (a *alarm) SubmitRelaxed(b []byte, n int, later bool) error {
+	if later {
+		return a.SubmitLater(b, n)
+	}
+	return a.Submit(b, n)
+}
+
+// Preview makes every reply come from the log.
+func (*alarm) Preview(core.PreviewRequest) core.Preview { return core.Preview{} }
 
 // admits reports whether a client's command would reach the log.
 func (a *alarm) admits(cmd entry.Command) bool {

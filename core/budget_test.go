@@ -40,7 +40,7 @@ func TestAPublishOverBudgetIsRefusedWholeAndOnlyFromItsLevelOn(t *testing.T) {
 	x.queues(1, nil)
 	costly(x)
 	x.do(publishTo("amq.topic", "k", nil))
-	x.control(&entry.LevelRaise{Level: entry.LevelGuards})
+	x.control(&entry.LevelRaise{Level: levelGuards})
 	x.do(&entry.Fragment{Ref: ref, Piece: []byte("piece")}, publishTo("amq.topic", "k", nil))
 	x.refusedWith("exchange 'amq.topic'", "work limit of 2500000 steps")
 	if live, _ := x.m.Live(0, 1<<40); x.ready(nth(0)) != 1 || live != 1 {
@@ -124,7 +124,7 @@ func TestAnEntryDoesNotPayForTheTransactionBeforeIt(t *testing.T) {
 	x.queues(1, nil)
 	x.do(&entry.TxSelect{Ref: ref})
 	x.each(20_000, func(int) entry.Command { return publishTo("", nth(0), nil) })
-	x.control(&entry.LevelRaise{Level: entry.LevelGuards})
+	x.control(&entry.LevelRaise{Level: levelGuards})
 	before := x.m.Work().Steps
 	x.do(publishTo("", nth(0), nil))
 	if steps := x.m.Work().Steps - before; steps > 500 || x.m.Fingerprint() != x.m.Recompute() {
@@ -147,7 +147,7 @@ func TestAnOversizedPatternIsRefusedAndAnOldOneKeepsItsMeaning(t *testing.T) {
 	d.Control(&entry.LevelRaise{Level: 2}, &entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v", Name: "/"}, huge)
 	d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref}, &entry.QueueDeclare{Ref: ref, Name: "q!"})
 	huge.Name, huge.Priority = "later", 1
-	d.Control(&entry.LevelRaise{Level: entry.LevelGuards}, huge)
+	d.Control(&entry.LevelRaise{Level: levelGuards}, huge)
 	d.Restart()
 	if q, _ := d.Machine.Queue("/", "q!"); q.Policy != "p" || len(d.Machine.Policies("/")) != 1 {
 		t.Errorf("the queue has policy %q, of %v", q.Policy, d.Machine.Policies("/"))

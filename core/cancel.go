@@ -57,6 +57,7 @@ func (m *Machine) removeConsumer(c *consumer) {
 	q := c.queue
 	m.steps += stepsObject
 	q.leave(c)
+	m.reviewFitting(q)
 	if q.exclusive == c {
 		q.exclusive = nil
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 func TestAnActiveConsumerContinuesWhenItsSuccessorIsCancelled(t *testing.T) {
-	x := newTenant(t, entry.LevelGuards)
+	x := newTenant(t, levelGuards)
 	quorumQueue(x, table("x-queue-type", "quorum", "x-single-active-consumer", true))
 	inFlight(x, 1)
 	x.do(&entry.Consume{Ref: ref, Queue: nth(0), Tag: "successor", Arguments: table("x-priority", int32(1))})

@@ -170,8 +170,9 @@ func (m *Machine) applyChannelOpen(x *entry.ChannelOpen, answered bool) {
 		m.refuse(h, entry.KindChannelOpen, CodeChannelError, "second 'channel.open' seen")
 		return
 	}
-	if h != nil && !h.Parked { // the number still belongs to a failed channel
-		m.forget(h)
+	if h != nil && !h.Parked { // the number still belongs to a failed or closed channel
+		m.dropReceived(h)
+		m.forget(h, false)
 		h = s.channel(x.Channel)
 	}
 	if h == nil {
@@ -183,6 +184,9 @@ func (m *Machine) applyChannelOpen(x *entry.ChannelOpen, answered bool) {
 	if h.LastTag >= lastTagMax {
 		m.refuse(h, entry.KindChannelOpen, CodeResourceError, "the channel has no delivery tags left: start a new session")
 		return
+	}
+	if prefetch := s.defaultPrefetch(); prefetch != 0 && !h.Parked {
+		h.Prefetch = prefetch
 	}
 	h.Dead = false
 	h.Parked = false
@@ -199,6 +203,9 @@ func (m *Machine) applyChannelClose(x *entry.ChannelClose) {
 	}
 	if h := s.channel(x.Channel); h != nil {
 		m.closeChannel(h)
+		if !x.Reply { // the client has seen the broker's close, so the node has reported all that it wrote
+			m.applyUnsent(&entry.Unsent{Ref: x.Ref})
+		}
 	}
 	if !x.Reply || s.repeats() {
 		return
@@ -224,6 +231,7 @@ const (
 	relocated               // its vhost moves to another group
 	drained                 // a planned operation, a damaged disk or the broker's delay has ended its connection
 	hindered                // like late, but the broker has kept clients waiting meanwhile
+	revoked                 // its user has lost access
 )
 
 // outcome returns how an ending channel's deliveries are requeued. From
@@ -236,7 +244,7 @@ func (m *Machine) outcome(how ending) entry.Outcome {
 	if how == crashed && m.has(feature.FairTimers) {
 		return entry.Released
 	}
-	blameless := how == detached || how == late || how == relocated || how == drained || how == hindered
+	blameless := how == detached || how == late || how == relocated || how == drained || how == hindered || how == revoked
 	if blameless || (how == closed && !m.has(feature.CloseCountsAsFailure)) {
 		return entry.Released
 	}
@@ -244,8 +252,12 @@ func (m *Machine) outcome(how ending) entry.Outcome {
 }
 
 // outlasts reports whether an auto-delete queue survives losing its last consumer, because the
-// broker and not the client ended it. A transient queue does not, since it may never be used again.
+// broker and not the client ended it. A transient queue does not, since it may never be used again,
+// unless a loss of access would destroy its messages, or it still ends with its session.
 func (m *Machine) outlasts(q *queue, how ending) bool {
+	if how == revoked && (q.Owner != 0 || q.ready.len() > 0 || q.Unacked > 0) {
+		return true
+	}
 	return how >= crashed && q.Durable && m.has(feature.AutoDeleteSurvivesCrash)
 }
 
@@ -258,10 +270,15 @@ func (h *channel) closing() ending {
 }
 
 // forget closes a channel and frees its number. In a named session, delivery tags continue if the
-// number is reused.
-func (m *Machine) forget(h *channel) {
-	m.release(h, h.closing())
+// number is reused. keep is as for release, and a channel that keeps a delivery stays.
+func (m *Machine) forget(h *channel, keep bool) {
+	m.release(h, h.closing(), keep)
 	s := h.session
+	if h.flight.Len() > 0 {
+		h.Dead = true
+		h.Closed = s.exact()
+		return
+	}
 	s.counters().ChannelsClosed++
 	if h.LastTag > s.Tags {
 		h.Dead = true
@@ -277,8 +294,9 @@ func (m *Machine) forget(h *channel) {
 	m.touch(h)
 }
 
-// release rolls back a channel's transaction, removes its consumers and requeues its deliveries.
-func (m *Machine) release(h *channel, how ending) {
+// release rolls back a channel's transaction, removes its consumers and requeues its deliveries. With
+// keep, the no-ack deliveries stay in flight.
+func (m *Machine) release(h *channel, how ending, keep bool) {
 	outcome := m.outcome(how)
 	m.reportChannelClosed(h)
 	m.rollback(h)
@@ -287,19 +305,20 @@ func (m *Machine) release(h *channel, how ending) {
 	m.removeConsumers(consumers, slices.Backward(consumers))
 	m.cause = causes[how]
 	for tag := h.flight.Next(1); tag != 0; tag = h.flight.Next(tag + 1) {
-		if h.leavesItsPlace(tag, outcome) || h.staysWithClient(tag) {
+		if (h.leavesItsPlace(tag, outcome) || h.staysWithClient(tag)) && !h.keeps(tag, keep) {
 			m.giveBack(h, tag, outcome)
 		}
 	}
 	for tag := h.flight.Before(h.LastTag); tag != 0; tag = h.flight.Before(tag - 1) {
-		m.giveBack(h, tag, outcome)
+		if h.keeps(tag, keep) {
+			m.steps += stepsVisit
+		} else {
+			m.giveBack(h, tag, outcome)
+		}
 	}
 	m.cause = ""
-	h.flight.Clear(&m.tagPool)
-	if h.session.parks() {
-		h.flight.Loaded(h.LastTag)
-	} else {
-		h.LastTag = 0
+	if h.flight.Len() == 0 {
+		m.clearFlight(h)
 	}
 	m.dropParts(h)
 	m.deleteLeft(consumers, how)
@@ -309,7 +328,6 @@ func (m *Machine) release(h *channel, how ending) {
 	h.Confirm = false
 	h.Prefetch = 0
 	h.Limit = 0
-	h.Written = h.LastTag
 	h.Served = 0
 	h.Owed = 0
 	h.OwedGets = 0
@@ -319,6 +337,22 @@ func (m *Machine) release(h *channel, how ending) {
 	h.lapses = lapses{}
 	h.Void = nil
 	m.touch(h)
+}
+
+// keeps reports whether a delivery stays in flight when its channel ends.
+func (h *channel) keeps(tag uint64, keep bool) bool {
+	return keep && h.flight.Get(tag).Flags&flagNoAck != 0
+}
+
+// clearFlight frees a channel's empty ledger. Its tags begin again, except in a named session.
+func (m *Machine) clearFlight(h *channel) {
+	h.flight.Clear(&m.tagPool)
+	if h.session.parks() {
+		h.flight.Loaded(h.LastTag)
+	} else {
+		h.LastTag = 0
+	}
+	h.Written = h.LastTag
 }
 
 // deleteLeft deletes the auto-delete queues whose last consumer was among the removed ones.
@@ -371,7 +405,8 @@ func (m *Machine) refuseAs(h *channel, kind entry.Kind, code Code, text string, 
 	}
 	s := h.session
 	if s.leased() && s.recovers(kind) {
-		m.diverge(s, text).Active = kind == entry.KindPublish || (kind == entry.KindDischarge && len(h.Pending) > 0)
+		commits := kind == entry.KindDischarge || (kind == entry.KindTxCommit && m.has(feature.RefusedCommits))
+		m.diverge(s, text).Active = kind == entry.KindPublish || (commits && len(h.Pending) > 0)
 	}
 	if h.ignoresRefusal(kind) {
 		m.dropParts(h)
@@ -396,7 +431,7 @@ func (m *Machine) refuseAs(h *channel, kind entry.Kind, code Code, text string, 
 // named session is parked, as if its connection were lost.
 func (m *Machine) fail(s *session) {
 	if s.parks() {
-		m.parkAll(s)
+		m.parkAll(s, m.awaitsWriter(s))
 	} else {
 		m.failAnonymous(s)
 	}
@@ -447,7 +482,7 @@ func (m *Machine) confirm(h *channel, kind EffectKind, queue string) (begun *Eff
 	if !h.Confirm || !m.fx.collects(s.Node) {
 		return nil
 	}
-	if m.fx.extendable(s.Node, s.lastEffect) {
+	if m.fx.extendable(s.Node, int(s.lastEffect)) {
 		e := &m.fx.List[s.lastEffect]
 		if e.Kind == kind && e.Session == s.ID && e.Channel == h.Number && e.Epoch == s.Epoch && e.Name == queue {
 			e.Count++

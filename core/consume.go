@@ -139,6 +139,10 @@ func (m *Machine) applyConsume(x *entry.Consume) {
 		m.refuse(h, entry.KindConsume, code, text)
 		return
 	}
+	m.abandonReport(h)
+	if claim != nil { // a no-ack delivery cannot move to another channel with its consumer
+		m.abandonReport(claim.channel)
+	}
 	c := m.newConsumer(h, q, claim, x)
 	m.touch(q)
 	m.touch(c)

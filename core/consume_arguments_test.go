@@ -26,7 +26,7 @@ func TestStreamArgumentsWithoutEffectAreRefusedFromLevel3On(t *testing.T) {
 		{"stream", "x-stream-match-unfiltered", "true", true},
 		{"stream", "x-stream-other", true, true},
 	} {
-		for _, level := range []uint8{entry.LevelStreams, entry.LevelGuards} {
+		for _, level := range []uint8{levelStreams, levelGuards} {
 			d := coretest.NewReleased(t)
 			d.Control(&entry.LevelRaise{Level: level}, &entry.NodeUp{Node: 1, Nonce: 1}, &entry.VhostCreate{ID: "v", Name: "/"})
 			effects := d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref}, &entry.Qos{Ref: ref, Prefetch: 1},
@@ -43,7 +43,7 @@ func TestStreamArgumentsWithoutEffectAreRefusedFromLevel3On(t *testing.T) {
 					Arguments: message.AppendTable(nil, message.Table{{Key: x.key, Value: x.value}}),
 				})
 			refused := slices.ContainsFunc(effects, func(e core.Effect) bool { return e.Kind == core.EffectRefused })
-			if refused != (x.refused && level == entry.LevelGuards) {
+			if refused != (x.refused && level == levelGuards) {
 				t.Errorf("%+v at level %d: refused is %v", x, level, refused)
 			}
 		}

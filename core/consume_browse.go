@@ -57,13 +57,8 @@ func (l *lanes) after(cursor entry.Cursor, limit int) (refs []ready.Ref) {
 	return refs
 }
 
-// Selects reports whether a message satisfies a selector, by the same rules as for a binding.
-func Selects(s *selector.Selector, r *message.Record) bool {
-	matches, _ := Decide(s, r)
-	return matches
-}
-
-// Decide is Selects, and also reports whether a LIKE reached its limit and counted as false.
+// Decide reports whether a message satisfies a selector, by the same rules as for a binding, and
+// whether a LIKE reached its limit and counted as false.
 func Decide(s *selector.Selector, r *message.Record) (matches, gaveUp bool) {
 	return route.Matches(s, routedBy(r))
 }

@@ -65,6 +65,14 @@ func (m *Machine) feed(q *queue) {
 			return
 		}
 		c := q.first
+		if q.vhost.sizeLimits > 0 {
+			var steps int
+			c, steps = m.nextFitting(q)
+			m.steps += steps
+			if c == nil {
+				return
+			}
+		}
 		q.leave(c)
 		m.touchInline(c, &c.meta)
 		if !c.hasRoom() {

@@ -99,8 +99,14 @@ func (h *channelRow) codeTail(c *rowCoder) {
 		c.u64(&h.Answered)
 		c.str(&h.LastQueue)
 	}
-	if c.tail(len(h.Void) > 0) {
+	if c.tail(len(h.Void) > 0 || h.Closed || h.KeptParts > 0) {
 		h.codeVoid(c)
+	}
+	if c.tail(h.Closed || h.KeptParts > 0) {
+		c.boolean(&h.Closed)
+	}
+	if c.tail(h.KeptParts > 0) {
+		c.u32(&h.KeptParts)
 	}
 }
 

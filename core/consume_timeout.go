@@ -31,9 +31,9 @@ func timeoutSetBy(x *entry.ConsumerTimeout) int64 {
 	return min(x.Millis, expiryMax)
 }
 
-// HasConsumerTimeout reports whether the group already has the timeout that the command sets.
-func (m *Machine) HasConsumerTimeout(x entry.ConsumerTimeout) bool {
-	return m.header.timeout() == timeoutSetBy(&x)
+// ConsumerTimeout returns the group's default timeout. If that is off, it is the longest possible one.
+func (m *Machine) ConsumerTimeout() entry.ConsumerTimeout {
+	return entry.ConsumerTimeout{Millis: m.header.timeout()}
 }
 
 func (m *Machine) applyConsumerTimeout(x *entry.ConsumerTimeout) {

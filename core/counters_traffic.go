@@ -32,7 +32,6 @@ func kindOfQueue(name string, s *settings) QueueKind {
 // Traffic has the Counters of one node's clients of one protocol, with more detail.
 type Traffic struct {
 	Counters
-	AMQP10        bool   // Protocol is entry.ProtocolAMQP10
 	Copies        uint64 // messages routed, counted once for each queue; in a transaction, at the commit
 	Transactional uint64 // messages received in transactions, on channels without confirms
 	// ByKind has the deliveries by kind of queue; Published is not set. Machine.Traffic sums them into
@@ -102,7 +101,7 @@ func (v *vhost) countersOf(node uint64, p entry.Protocol) *Traffic {
 			return t
 		}
 	}
-	t := &Traffic{Counters: Counters{Node: node}, Protocol: p, AMQP10: p == entry.ProtocolAMQP10}
+	t := &Traffic{Counters: Counters{Node: node}, Protocol: p}
 	v.counted = append(v.counted, t)
 	return t
 }
@@ -229,6 +228,9 @@ func (v *vhost) countDelayed(x *delayed, n int) {
 		v.delayedAt = map[string]int{}
 	}
 	v.delayedTotal += n
+	if x.Restored {
+		v.delayedRestored += n
+	}
 	v.delayedAt[x.Exchange] += n
 	if v.delayedAt[x.Exchange] == 0 {
 		delete(v.delayedAt, x.Exchange)

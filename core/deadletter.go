@@ -108,7 +108,6 @@ func (m *Machine) post(q *queue, x *delayedRow) missingPart {
 	if m.isFresh(q.vhost, &r) && !m.has(feature.SpreadLimit) { // with the gate, limitSpread bounds the work instead
 		m.cascade++
 		if m.cascade > m.bounds.cascades {
-			q.vhost.noteLimit(&m.work.Limits.Cascades, "queue", q.Name)
 			return m.ifUnroutable(q, x)
 		}
 	}
@@ -293,6 +292,7 @@ func died(deaths []Death, d Death) []Death {
 	}
 	again := deaths[at]
 	again.Count++
+	again.Redriven = false
 	return append(append(append(out, again), deaths[:at]...), deaths[at+1:]...)
 }
 
@@ -381,9 +381,9 @@ func (m *Machine) delayLetter(v *vhost, x *delayedRow, exchange string, p, old, 
 }
 
 // cyclesOf returns a function that reports whether routing to a queue would be a cycle: the message
-// has died there since a client last rejected it.
+// has died there since a client last rejected it or an operator moved it.
 func cyclesOf(deaths []Death) func(queue string) bool {
-	if at := slices.IndexFunc(deaths, func(d Death) bool { return d.Reason == reasonNames[reasonRejected] }); at >= 0 {
+	if at := slices.IndexFunc(deaths, func(d Death) bool { return d.Reason == reasonNames[reasonRejected] || d.Redriven }); at >= 0 {
 		deaths = deaths[:at]
 	}
 	var index map[string]bool

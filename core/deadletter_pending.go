@@ -68,6 +68,8 @@ func (x Unread) Read(record []byte) *entry.LetterRead {
 
 func (x *delayed) isUnread() bool { return x.Died != 0 && x.Until == 0 && !x.gone }
 
+func (x *delayed) isStranded() bool { return x.Died != 0 && x.Until != 0 && !x.gone }
+
 // letterRetryMax is the longest retry interval of an unroutable dead letter, in milliseconds. It is
 // extended if very many wait in the queue.
 const letterRetryMax = 10_000
@@ -116,9 +118,9 @@ func (m *Machine) tryLetter(x *delayed, said *annotationData) {
 
 func (m *Machine) postpone(x *delayed, missing missingPart) {
 	m.pauseAfterLetter(x.vhost, &x.delayedRow, nil, 1)
-	x.vhost.countUnread(x, -1)
+	x.vhost.countLetter(x, -1)
 	x.Until = m.waitOfLetter(x.vhost, &x.delayedRow, missing)
-	x.vhost.countUnread(x, 1)
+	x.vhost.countLetter(x, 1)
 	m.paceLeftLetters(x)
 	x.markOverBudget(missing == needsBudget)
 	m.fx.Unread = m.fx.Unread || missing == needsRead
@@ -139,9 +141,18 @@ func (x *delayed) markOverBudget(over bool) {
 	}
 }
 
-// countUnread adds n, which is 1 or -1, to the counts of dead letters whose record the leader has
-// yet to read from the log, if x is one.
-func (v *vhost) countUnread(x *delayed, n int) {
+// countLetter adds n, which is 1 or -1, to the counts of dead letters that wait for a route, or for the leader
+// to read their record from the log, if x is one.
+func (v *vhost) countLetter(x *delayed, n int) {
+	if x.isStranded() {
+		if v.stranded == nil {
+			v.stranded = map[uint32]int{}
+		}
+		v.stranded[x.Queue] += n
+		if v.stranded[x.Queue] == 0 {
+			delete(v.stranded, x.Queue)
+		}
+	}
 	if !x.isUnread() {
 		return
 	}

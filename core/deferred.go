@@ -253,6 +253,10 @@ func (m *Machine) lineOf(cmd entry.Command) (v *vhost, line uint64) {
 		return m.lineOf(&x.AttachOwned)
 	case *entry.Attach:
 		return m.lineOfAttach(x, "")
+	case *entry.SessionHandOver: // it waits like the attach that follows it
+		if s = m.session[x.Session]; s != nil {
+			return m.lineOfAttach(&entry.Attach{Vhost: s.vhost.Name}, "")
+		}
 	case interface{ Sender() *entry.Ref }:
 		s = m.sessionOf(x.Sender())
 	}

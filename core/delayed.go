@@ -41,6 +41,8 @@ type delayedRow struct {
 	// Overdue is the length of the broker's delay before Died, or before the wait at a delayed exchange. It is in
 	// milliseconds, and only set in a vhost that deduplicates.
 	Overdue int64
+
+	Restored bool // a restore has put it at a delayed exchange, so it joins the restoredBacklog of its queues
 }
 
 type delayed struct {
@@ -80,7 +82,7 @@ func (x *delayedRow) codeAfterLoc(c *rowCoder) {
 	c.u64(&x.Body)
 	c.parts(&x.Parts)
 	x.Annotations.code(c)
-	late := x.Late || x.Overdue != 0
+	late := x.Late || x.Overdue != 0 || x.Restored
 	reports := x.Reports|x.Skips != 0 || x.Scheduled || late
 	pulled := x.transit != transit{} || reports
 	traced := x.tracing != tracing{}
@@ -105,8 +107,11 @@ func (x *delayedRow) codeAfterLoc(c *rowCoder) {
 	if c.tail(late) {
 		c.boolean(&x.Late)
 	}
-	if c.tail(x.Overdue != 0) {
+	if c.tail(x.Overdue != 0 || x.Restored) {
 		c.i64(&x.Overdue)
+	}
+	if c.tail(x.Restored) {
+		c.boolean(&x.Restored)
 	}
 }
 
@@ -128,7 +133,7 @@ func (v *vhost) addDelayed(row delayedRow) *delayed {
 	if peer := v.fragmentIndex(row.To); peer >= 0 {
 		v.pulls.outgoing[peer] = append(v.pulls.outgoing[peer], x)
 	}
-	v.countUnread(x, 1)
+	v.countLetter(x, 1)
 	v.countDelayed(x, 1)
 	return x
 }
@@ -158,7 +163,7 @@ func (m *Machine) addDelay(v *vhost, row delayedRow) *delayed {
 // endDelay ends a message's wait.
 func (m *Machine) endDelay(x *delayed) {
 	m.steps += stepsObject
-	x.vhost.countUnread(x, -1)
+	x.vhost.countLetter(x, -1)
 	x.vhost.countDelayed(x, -1)
 	x.markOverBudget(false)
 	m.resumeGroup(x)
@@ -218,6 +223,9 @@ func (x *delayed) due(m *Machine) {
 	m.endDelay(x)
 	m.arrive(x, key, routes)
 	m.live.remove(uint64(x.Loc), x.Size)
+	if x.Restored && v.delayedRestored == 0 { // the queues that awaited such messages can expire again
+		m.passOver(v, passSpare, 0)
+	}
 }
 
 // arrive enters a message whose delay is over into the queues that it is routed to.
@@ -241,10 +249,6 @@ func (m *Machine) arrive(x *delayed, key *messageKey, routes []uint32) {
 		return
 	}
 	v := x.vhost
-	m.freshen(v)
-	v.Messages++
-	m.touch(v)
-	r := ready.Ref{Number: v.Messages, Loc: uint64(x.Loc), Size: x.Size}
 	meta := messageMeta{rank: rank{x.Annotations.Priority, x.Annotations.Lowest}, ttl: x.TTL, body: x.Body, key: key}
 	meta.keys = v.keysOfRouted(x.Annotations.Key, x.Annotations.annotationData)
 	meta.due = m.keptDue(x.Annotations.annotationData)
@@ -256,7 +260,21 @@ func (m *Machine) arrive(x *delayed, key *messageKey, routes []uint32) {
 		with.annotations = x.Annotations.waited()
 		with.annotations.Spread = spread
 	}
-	if !m.makeRoom(v, routes, r.Number, meta.body, x.Late) {
+	to := destinations{routes: routes}
+	rejects := func(q *queue) bool { return !x.Restored && q.refuses(meta.body) && !m.excusesArrivals(q, x.Late) }
+	if missed := m.splitOffFull(v, &to, rejects); missed != nil {
+		m.turnAwayCopy(v, missed, x.Loc, x.Size, &meta, with)
+		routes = to.routes
+	}
+	m.freshen(v)
+	v.Messages++
+	m.touch(v)
+	r := ready.Ref{Number: v.Messages, Loc: uint64(x.Loc), Size: x.Size}
+	if x.Restored {
+		for _, id := range routes {
+			m.addRestored(v.queueByID(id), r.Number, meta.body)
+		}
+	} else if !m.makeRoom(v, routes, r.Number, meta.body, x.Late) {
 		m.turnAway(v, routes, r, &meta, with)
 		return
 	}

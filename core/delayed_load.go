@@ -80,6 +80,7 @@ func (m *Machine) loadDelayed(c *rowCoder) {
 func (m *Machine) loadPacked(x *delayedView, q *queue) {
 	m.loading.hashes += m.hashOfView(x)
 	x.visit(func(loc message.Loc, size uint32) { m.live.add(uint64(loc), size) })
+	x.vhost.countLetter(&x.delayed, 1)
 	x.vhost.countDelayed(&x.delayed, 1)
 	x.vhost.delayed.addPacked(new(m.packedRowOf(x.delayedRow)), q)
 	if q != nil {

@@ -10,7 +10,7 @@
 //
 // Concurrency: none. A Machine belongs to one goroutine at a time.
 //
-// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
+// Not a supported API: the exported names exist for Understudy's own use, and may change.
 //
 // # Files
 //
@@ -23,7 +23,6 @@
 //	budget       the step counter, which bounds the work of a command
 //	cancel       removal of consumers
 //	channel      channels, replies, refusals and confirms
-//	compat       deprecated names
 //	consume      consumers, their credit, deliveries and acknowledgement timeouts
 //	counters     statistics, which are not replicated
 //	deadletter   dead-lettering

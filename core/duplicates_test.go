@@ -158,7 +158,7 @@ func TestDeduplicationBehavesAsTheModel(t *testing.T) {
 }
 
 func TestAStoredDeduplicationArgumentWaitsForTheFeatureLevel(t *testing.T) {
-	x := newTenant(t, entry.LevelGuards)
+	x := newTenant(t, levelGuards)
 	x.queues(1, table(deduplication, true))
 	x.do(&entry.QueueDeclare{Ref: ref, Name: nth(1)}, &entry.QueueDeclare{Ref: ref, Name: nth(2), Arguments: table(deduplication, "?")})
 	x.control(&entry.PolicySet{Vhost: "/", Name: "p", Pattern: nth(1), ApplyTo: "all", Definition: table(deduplication, true)})
@@ -167,12 +167,12 @@ func TestAStoredDeduplicationArgumentWaitsForTheFeatureLevel(t *testing.T) {
 		if got := fmt.Sprint(x.ready(nth(0)), x.ready(nth(1)), x.ready(nth(2))); got != want {
 			t.Errorf("the queues have %s messages, want %s", got, want)
 		}
-		x.control(&entry.LevelRaise{Level: entry.LevelReports})
+		x.control(&entry.LevelRaise{Level: levelReports})
 	}
 }
 
 func TestAFragmentAppliesAnOldDeduplicationPolicyAsBefore(t *testing.T) {
-	for level, want := range map[uint8]int{entry.LevelGuards: 1, entry.LevelReports: 0} {
+	for level, want := range map[uint8]int{levelGuards: 1, levelReports: 0} {
 		d := coretest.NewReleased(t)
 		d.Control(&entry.LevelRaise{Level: level},
 			&entry.FragmentCreate{VhostCreate: entry.VhostCreate{ID: "v1", Name: "/"}, Fragments: entry.FragmentsIn(1, 2)},

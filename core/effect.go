@@ -145,7 +145,7 @@ type Effects struct {
 	StepsOver uint64
 
 	// Watcher says which events and firehose messages to collect; nil means none. Rebound is set if
-	// the bindings of an event exchange or a log exchange have changed.
+	// the bindings of an event exchange or a log exchange may have changed.
 	Watcher Watcher
 	Events  []Event
 	Taps    []Tap

@@ -235,15 +235,7 @@ func (c *rowCoder) extra(x *Extra) {
 		c.str(v)
 	}
 	c.bytes(&x.Remarks)
-	codeEach(c, &x.Deaths, func(d *Death) {
-		c.str(&d.Queue)
-		c.str(&d.Reason)
-		c.u64(&d.Count)
-		c.i64(&d.Time)
-		c.boolean(&d.Published)
-		c.str(&d.Exchange)
-		c.strs(&d.Keys)
-	})
+	codeEach(c, &x.Deaths, func(d *Death) { d.code(c) })
 	if step {
 		c.step(allocated(&x.Step))
 	}

@@ -45,6 +45,8 @@ func isExactKey(key string) bool { return strings.HasPrefix(key, entry.ExactPref
 type exactChannel struct {
 	Answered  uint64 // the publishes that were confirmed or nacked
 	LastQueue string // the queue that was declared last
+	KeptParts uint32 // the first of Parts, which its client does not resend
+	Closed    bool   // its client has closed it, and it only keeps no-ack deliveries until their receipt
 }
 
 func (m *Machine) noteDeclared(h *channel, name string) {
@@ -75,6 +77,8 @@ func (m *Machine) applyExact(cmd entry.Command) bool {
 		m.applyRedo(x)
 	case *entry.Reinstate:
 		m.applyReinstate(x)
+	case *entry.KeepPieces:
+		m.applyKeepPieces(x)
 	default:
 		return false
 	}
@@ -215,7 +219,7 @@ func (m *Machine) thaw(s *session, x *entry.AttachExact) {
 		s.State = StateResumed
 	}
 	for _, h := range s.channels {
-		m.dropParts(h)                     // the client resends an incomplete message from its start
+		m.dropResentParts(h)
 		if len(h.Runs) > 0 && !s.parks() { // an outage does not count toward the acknowledgement timeout
 			h.Runs = []run{{Tag: h.Runs[0].Tag, Stamp: m.header.Stamp, Epoch: s.Epoch}}
 		}
@@ -312,7 +316,7 @@ func (m *Machine) applyEcho(x *entry.Echo) {
 		e.Name = s.channel(x.Channel).LastQueue
 	}
 	if x.Status {
-		m.steps += (len(s.channels) + min(s.flying, statusTagsMax+s.noAck)) * 2 * stepsVisit
+		m.steps += (len(s.channels) + int(min(s.flying, statusTagsMax+s.noAck))) * 2 * stepsVisit
 		e.Status = s.status()
 	}
 }

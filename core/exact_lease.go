@@ -222,7 +222,7 @@ func (m *Machine) releaseChannel(h *channel, how ending) (done bool) {
 		}
 		m.addVoid(h, voidTags{first, h.LastTag, settles})
 	}
-	return m.requeueAndCancel(h, how)
+	return m.requeueAndCancel(h, how, false)
 }
 
 // renewLease prepares a leased session for the connection that x attaches.

@@ -163,7 +163,21 @@ func (x *exactStorm) leasedCommands(r entry.Ref) []entry.Command {
 	for range x.one(4) {
 		commands = append(commands, core.AnyReinstate(x.d.Machine, r, x.one))
 	}
+	if x.coin(4) {
+		commands = append(commands, &entry.Fragment{Ref: r, Piece: []byte(x.fresh("kept"))}, &entry.KeepPieces{Ref: r})
+	}
 	return append(commands, update)
+}
+
+// piecesAfterAResume returns the number of a large message's pieces, of which the first was to be kept and the second not.
+func piecesAfterAResume(_ *testing.T, d *coretest.Driver) any {
+	attached := d.Batch(1, attachLeased("e", 1, 0))[0]
+	r := entry.Ref{Session: attached.Session, Epoch: attached.Epoch, Channel: 1}
+	piece := func() entry.Command { return &entry.Fragment{Ref: r, Piece: []byte("piece")} }
+	d.Batch(1, &entry.ChannelOpen{Ref: r}, piece(), &entry.KeepPieces{Ref: r}, piece())
+	r.Epoch = only(d.Batch(1, attachLeased("e", 2, 0)), core.EffectAttached)[0].Epoch
+	last := &entry.Publish{Ref: r, Mandatory: true, Fragmented: true, Record: coretest.Record("", "nowhere", nil, "rest")}
+	return len(only(d.Batch(1, piece(), last), core.EffectReturned)[0].Parts)
 }
 
 func leasedPopulation(noAck bool) population {
@@ -179,4 +193,26 @@ func leasedPopulation(noAck bool) population {
 		client("final receipt", &entry.LeaseUpdate{Ref: anonymous, Final: true}),
 		after("abandoned", 6000, &entry.Abandoned{Ref: anonymous}, &entry.Detach{Ref: anonymous}),
 	}}
+}
+
+func TestASidecarsUnreportedNoAckDeliveriesReturnUnlessItsApplicationHasClosed(t *testing.T) {
+	end := &entry.End{Ref: ref}
+	for name, c := range map[string]struct {
+		end  func(*coretest.Driver)
+		want int
+	}{
+		"an operator's close": {func(d *coretest.Driver) { d.Control(&entry.SessionClose{Session: ref.Session}) }, 7},
+		"a lost application":  {func(d *coretest.Driver) { d.Batch(1, end) }, 7},
+		"a clean close":       {func(d *coretest.Driver) { d.Batch(1, &entry.LeaseUpdate{Ref: ref, Clean: true}, end) }, 0},
+	} {
+		d := newLeasedSession(t)
+		d.Batch(1, &entry.Consume{Ref: ref, Queue: "q", Tag: "c", NoAck: true})
+		sent := only(d.Batch(1, slices.Repeat([]entry.Command{publishTo("", "q", nil)}, 10)...), core.EffectDelivered)
+		d.Batch(1, &entry.Advance{Ref: ref, Number: 1, Received: uint64(sent[2].Sequence)})
+		c.end(d)
+		passTime(d, 1000)
+		if ready, _, _ := d.Machine.Messages("/", "q", 0, 10); len(ready) != c.want {
+			t.Errorf("after %s, %d messages are ready, want %d", name, len(ready), c.want)
+		}
+	}
 }

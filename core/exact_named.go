@@ -87,7 +87,7 @@ func (m *Machine) continueEpoch(s *session) {
 // endExactness makes a named exact session an ordinary one with parked channels.
 func (m *Machine) endExactness(s *session) {
 	t := s.transcript
-	m.parkAll(s)
+	m.parkAll(s, false)
 	m.sealTranscripts()
 	m.endTranscript(t)
 	s.transcript = nil

@@ -67,6 +67,7 @@ func (m *Machine) noteReceived(s *session, received uint64) {
 func (m *Machine) dropIfNoAck(s *session, d sentDelivery) {
 	if h, r := s.inFlightAs(d); r != nil && r.Flags&flagNoAck != 0 {
 		m.drop(h, d.tag)
+		m.forgetIfWritten(h)
 	}
 }
 
@@ -125,8 +126,8 @@ func (m *Machine) undoDelivery(h *channel, tag uint64, flags uint32) {
 	m.enqueue(q, r.Ref)
 }
 
-// returnNoAck requeues the no-ack deliveries of a leased session that gets no final receipt. Its application may
-// have some of them, so they are flagged. The limit of the transcript bounds their number.
+// returnNoAck requeues the no-ack deliveries of a named session, and flags them, because a leased session's
+// application may have some. The session's limit on deliveries, or that of its transcript, bounds their number.
 func (m *Machine) returnNoAck(s *session) {
 	for _, h := range s.channels {
 		m.steps += stepsVisit

@@ -82,7 +82,7 @@ func (m *Machine) encodeResumption(s *session, received uint64, promoted bool) [
 		r.Number = t.Number
 	}
 	for _, h := range s.channels {
-		if h.Parked {
+		if h.Parked || h.Closed {
 			continue
 		}
 		x := ResumedChannel{

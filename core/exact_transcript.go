@@ -166,7 +166,7 @@ func (m *Machine) emitExact(s *session, kind EffectKind, channel uint16) *Effect
 		m.noteFork(t)
 		m.touch(t)
 	}
-	s.lastEffect = len(m.unsealed)
+	s.lastEffect = int32(len(m.unsealed))
 	e := appended(&m.unsealed)
 	e.Kind = kind
 	e.Channel = channel

@@ -93,7 +93,7 @@ func populated(t *testing.T) *Machine {
 	})
 	seq++
 	apply(1, 1, seq, &entry.Publish{Ref: ref, Record: record, Trace: []byte("trace")})
-	apply(0, 0, 0, &entry.LevelRaise{Level: entry.LevelStreams})
+	apply(0, 0, 0, &entry.LevelRaise{Level: 2})
 	seq++
 	apply(1, 1, seq, &entry.QueueDeclare{Ref: ref, Name: "s", Durable: true, Arguments: message.AppendTable(nil, message.Table{
 		{Key: argumentQueueType, Value: queueTypeStream}, {Key: argumentSegment, Value: int32(1)}})})
@@ -246,6 +246,7 @@ var derived = map[string]string{
 	"session.counted":              "counters",
 	"vhost.defaultExchange":        "counters",
 	"vhost.delayedAt":              "count over the delayed messages",
+	"vhost.delayedRestored":        "count over the delayed messages",
 	"vhost.delayedTotal":           "count over the delayed messages",
 	"queue.kind":                   "made from the name and the arguments",
 	"channel.publishes":            "counters",
@@ -312,6 +313,7 @@ var derived = map[string]string{
 	"vhost.delayed":                "the objects themselves are rows",
 	"vhost.unread":                 "index of the delayed",
 	"vhost.replies":                "count over the queues",
+	"vhost.stranded":               "count over the delayed messages",
 	"vhost.pausedQueues":           "index of the queues",
 	"vhost.toRead":                 "count over the delayed",
 	"queue.unread":                 "count over the delayed",
@@ -379,6 +381,7 @@ var derived = map[string]string{
 	"vhost.detachedOf":             "count over the sessions",
 	"vhost.kept":                   "count over the sessions",
 	"vhost.keptOf":                 "count over the sessions",
+	"vhost.namesakes":              "index of sessions",
 	"vhost.namedOf":                "count over the sessions",
 	"session.windows":              "the objects themselves are rows",
 	"session.publishers":           "the objects themselves are rows",

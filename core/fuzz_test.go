@@ -20,7 +20,8 @@ func seeds() []entry.Command {
 		&entry.QueueBind{Binding: binding}, &entry.QueueUnbind{Binding: binding},
 		&entry.Consume{Ref: ref, Queue: "q", Tag: "ct"}, &entry.Get{Ref: ref, Queue: "q"}, &entry.Cancel{Ref: ref, Tag: "ct"},
 		&entry.Settle{Ref: ref, First: 1, Last: 2, Outcome: entry.Modified}, &entry.Settle{Ref: ref, Multiple: true},
-		&entry.Written{Ref: ref, Tag: 3}, &entry.Recover{Ref: ref, Requeue: true}, &entry.Qos{Ref: ref, Prefetch: 3, Global: true},
+		&entry.Written{Ref: ref, Tag: 3}, &entry.Unsent{Ref: ref, Written: 3},
+		&entry.Recover{Ref: ref, Requeue: true}, &entry.Qos{Ref: ref, Prefetch: 3, Global: true},
 		&entry.ConfirmSelect{Ref: ref}, &entry.ExchangeDeclare{Ref: ref, Name: "x", Type: "fanout", AutoDelete: true},
 		&entry.ExchangeDelete{Ref: ref, Name: "x"}, &entry.QueueDeclare{Ref: ref, Name: "q2", Exclusive: true},
 		&entry.QueueDelete{Ref: ref, Name: "q"}, &entry.QueuePurge{Ref: ref, Name: "q"}, &entry.ChannelClose{Ref: ref},
@@ -62,7 +63,7 @@ func lifeOfASession() []entry.Command {
 			&entry.Publish{Ref: ref, Publisher: []byte("p"), Sequence: 9, Record: coretest.Record("", "q", nil, "z")},
 			&entry.Consume{Ref: ref, Queue: "q", Tag: "ct"}, &entry.Get{Ref: ref, Queue: "q"}, &entry.Recover{Ref: ref},
 			&entry.Settle{Ref: ref, Multiple: true, Last: 1}, &entry.SessionStatus{Ref: ref}, &entry.Answered{Ref: ref},
-			&entry.Abandoned{Ref: ref}, &entry.Unreadable{Ref: ref})
+			&entry.Abandoned{Ref: ref}, &entry.Unreadable{Ref: ref}, &entry.Revoked{Ref: ref})
 	}
 	return append(all, &entry.Attach{Vhost: "/", Key: "k", Process: "q", Expiry: 1}, &entry.SessionClose{Session: 9})
 }

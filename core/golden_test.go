@@ -7,11 +7,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/golden"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/testing/golden"
 )
 
 // tails are the optional fields at the end of rows. They are written only if set, so other rows
@@ -49,6 +49,11 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Unchecked", ".StallEnded", ".Alarmed", ".BurstEnds", ".HoldEnds", ".Slack.Messages", ".Slack.Bytes", ".Slack.Ends", ".Slack.LastLate",
 	".Continued",
 	".Slack.Shortest", ".Slack.AwaitsUntil", ".Late", ".Overdue", ".Slack.Overstay", ".Held",
+	".Checksums",
+	".Clients.Prefetch", ".Clients.RelaxedChecks", ".Slack.Restored.Last", ".Slack.Restored.Messages", ".Slack.Restored.Bytes",
+	".Slack.Restored.Bound", ".Restored",
+	".Title",
+	".Revised",
 }
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory
@@ -86,6 +91,13 @@ func TestDeliveryCountsLookAsTheirFormatSays(t *testing.T) {
 	(&annotationData{Moved: true, Spread: 300, EarlierFailures: 301}).code(&letter)
 	(&remarksRow{Releases: []releases{{300, 301}}}).code(&requeued)
 	golden.Check(t, "testdata/counts.golden", fmt.Sprintf("annotations %x\nremarks %x\n", letter.buf, requeued.buf))
+}
+
+func TestRepairsLookAsTheirFormatSays(t *testing.T) {
+	death, tallied := rowCoder{encoding: true}, rowCoder{encoding: true}
+	(&Death{Redriven: true}).code(&death)
+	(&vhostRow{Tallies: []sessionTally{{300, 301, 302, true}}}).code(&tallied)
+	golden.Check(t, "testdata/repairs.golden", fmt.Sprintf("death %x\nvhost %x\n", death.buf, tallied.buf))
 }
 
 func TestBatchesOfAnnotationsLookAsTheirFormatSays(t *testing.T) {
@@ -131,7 +143,11 @@ func TestLeasesLookAsTheirFormatSays(t *testing.T) {
 	}
 	c := rowCoder{encoding: true}
 	(&channelRow{Void: []voidTags{{300, 301, true}}}).codeTail(&c)
-	golden.Check(t, "testdata/leases.golden", fmt.Sprintf("%svoid tags %x\n", &now, c.buf))
+	closed := rowCoder{encoding: true}
+	(&channelRow{exactChannel: exactChannel{Closed: true}}).codeTail(&closed)
+	kept := rowCoder{encoding: true}
+	(&channelRow{exactChannel: exactChannel{KeptParts: 300}}).codeTail(&kept)
+	golden.Check(t, "testdata/leases.golden", fmt.Sprintf("%svoid tags %x\nclosed %x\nkept pieces %x\n", &now, c.buf, closed.buf, kept.buf))
 }
 
 func TestDelaysOfTheBrokerLookAsTheirFormatSays(t *testing.T) {
@@ -140,7 +156,7 @@ func TestDelaysOfTheBrokerLookAsTheirFormatSays(t *testing.T) {
 		&headerRow{WatchesStalls: true, Unchecked: 300, StallEnded: 301},
 		&vhostRow{vhostDelays: vhostDelays{300, 301, 302, 303, 304, 305, 306, true, 307, 308}},
 		&sessionRow{ExcusedLag: 303, sessionDelays: sessionDelays{300, 301, 302}},
-		&queueRow{queueDelays: queueDelays{300, 301, &queueSlack{302, 303, 304, 305, 306, 307, 0}}},
+		&queueRow{queueDelays: queueDelays{300, 301, &queueSlack{302, 303, 304, 305, 306, 307, 0, restoredBacklog{}}}},
 		&windowRow{Extension: 300, Excused: 301},
 	} {
 		c := rowCoder{encoding: true}
@@ -163,18 +179,26 @@ func TestRowsLookAsTheirFormatSays(t *testing.T) {
 		seen[table] = true
 		o = reflect.New(reflect.TypeOf(o).Elem()).Interface().(object)
 		fields := slices.DeleteFunc(fieldsOf(row(o), ""), func(x rowField) bool {
-			if strings.HasSuffix(x.name, ".EarlierFailures") || strings.HasPrefix(x.name, ".Releases.") {
-				x.value.SetZero() // TestDeliveryCountsLookAsTheirFormatSays covers them
+			if strings.HasSuffix(x.name, ".EarlierFailures") || strings.HasPrefix(x.name, ".Releases.") ||
+				strings.HasSuffix(x.name, ".Redriven") {
+				x.value.SetZero() // TestDeliveryCountsLookAsTheirFormatSays and TestRepairsLookAsTheirFormatSays cover them
 				return true
 			}
 			return strings.HasPrefix(x.name, ".Pending.Key.") || strings.HasPrefix(x.name, ".Pending.Trace.") ||
-				(table == byte(tableDeferred) && slices.Contains(taskFields, x.name))
+				strings.HasPrefix(x.name, ".Tallies.") || (table == byte(tableDeferred) && slices.Contains(taskFields, x.name))
 		})
+		if v, ok := o.(*vhost); ok {
+			v.Tallies = nil // TestRepairsLookAsTheirFormatSays covers them
+		}
 		if h, ok := o.(*channel); ok {
 			h.Pending[0].Key = nil   // TestPendingKeysLookAsTheirFormatSays covers it
 			h.Pending[0].Trace = nil // likewise
 			h.Void = nil             // TestLeasesLookAsTheirFormatSays covers it
-			fields = slices.DeleteFunc(fields, func(x rowField) bool { return strings.HasPrefix(x.name, ".Void.") })
+			h.Closed = false         // likewise
+			h.KeptParts = 0          // likewise
+			fields = slices.DeleteFunc(fields, func(x rowField) bool {
+				return strings.HasPrefix(x.name, ".Void.") || x.name == ".Closed" || x.name == ".KeptParts"
+			})
 		}
 		if x, ok := o.(*transcript); ok {
 			x.Reached = ""

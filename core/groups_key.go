@@ -259,8 +259,11 @@ func (x *MessageInfo) GroupKey(source string, record []byte) (key []byte, ok boo
 // x-message-group-key, or "".
 func (x *MessageInfo) HeadFor(to, source string, record []byte) []byte {
 	var head []byte
-	if x.GoesAsPublished(to) {
-		head = HeadOf(record)
+	if death := x.laterDeathIn(to); death != nil {
+		head = headOf(record, death)
+		x = &MessageInfo{Content: Content{Extra: &Extra{Moved: true, RoutingKey: death.Keys[0]}}}
+	} else if x.Revives(to) {
+		head = headOf(record, nil)
 		x = &MessageInfo{}
 	}
 	if source == "" {

@@ -38,6 +38,8 @@ type headerRow struct {
 
 	ClusterMode string // the cluster's replication mode, from entry.ReplicationMode
 	ModeAsOf    int64
+
+	Clients entry.ClientRules
 }
 
 type header struct {
@@ -55,7 +57,8 @@ func (h *headerRow) code(c *rowCoder) {
 	c.u64(&h.Generation)
 	c.u64(&h.Chunks)
 	c.u64(&h.Level)
-	checks := h.Unchecked != 0 || h.StallEnded != 0
+	forClients := h.Clients != entry.ClientRules{}
+	checks := h.Unchecked != 0 || h.StallEnded != 0 || forClients
 	hasMode := h.ClusterMode != "" || h.ModeAsOf != 0 || checks
 	forLeases := h.LastResume != 0 || h.Topology != 0 || h.InheritedTopology != 0 || hasMode
 	hasRules := h.Rules != entry.QuorumRules{} || h.Inherited != 0 || forLeases
@@ -88,6 +91,10 @@ func (h *headerRow) code(c *rowCoder) {
 	if c.tail(checks) {
 		c.i64(&h.Unchecked)
 		c.i64(&h.StallEnded)
+	}
+	if c.tail(forClients) {
+		c.u32(&h.Clients.Prefetch)
+		c.boolean(&h.Clients.RelaxedChecks)
 	}
 }
 

@@ -80,7 +80,7 @@ func (m *Machine) reinterpret(v *vhost, from uint64) {
 			v.configureBinding(b)
 		}
 	}
-	if !feature.AbandonedQueuesExpire.In(from) {
+	if !feature.AbandonedQueuesExpire.In(from) || (!feature.UnusedQueuesStay.In(from) && m.has(feature.UnusedQueuesStay)) {
 		for q := range v.queues.all() {
 			if q.set.expires == none {
 				m.use(q) // the queue may have had an expiry that no longer applies

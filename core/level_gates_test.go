@@ -18,6 +18,13 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
+// The tests run some cases at these feature levels, whose logs the state machine still replays.
+const (
+	levelStreams = 2
+	levelGuards  = 3
+	levelReports = 4
+)
+
 const gatesScript = "testdata/levels/gates.txt"
 
 // Each case of the script runs at the level of its gate and at the level before, and prints the lines
@@ -100,6 +107,10 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 		d.Control(clusterMode(1, "link-confirm", "sync"))
 		return len(d.Machine.Confirms()) > 0
 	},
+	"confirms wait by the default of a pair": func(_ *testing.T, d *coretest.Driver) any {
+		d.Control(&entry.ReplicationMode{Definition: core.DefaultMode, AsOf: 1})
+		return len(d.Machine.Confirms()) > 0
+	},
 	"confirms wait after another vhost gets a policy": func(_ *testing.T, d *coretest.Driver) any {
 		own, other := confirmPolicy("p", ".*", "link-confirm", "sync"), confirmPolicy("p", ".*", "link-confirm", "async")
 		other.Vhost = "neighbour"
@@ -110,6 +121,14 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 	"the group watches for stalls": func(_ *testing.T, d *coretest.Driver) any {
 		d.Control(&entry.WatchStalls{})
 		return d.Machine.WatchesStalls()
+	},
+	"number of restored messages in a queue with a limit of 1": func(t *testing.T, d *coretest.Driver) any {
+		overfullCopy(t, d, "x-max-length", int32(1))
+		return len(readyTexts(d, "copy", "q"))
+	},
+	"a new user has a revision": func(_ *testing.T, d *coretest.Driver) any {
+		d.Control(&entry.UserPut{Name: "u"})
+		return d.Machine.Users()[0].Revised != 0
 	},
 	"a migration is refused": func(_ *testing.T, d *coretest.Driver) any {
 		effects := d.Batch(1, &entry.Attach{Vhost: "/", Connection: core.MigrationPeer + " -> pipe"})
@@ -146,6 +165,7 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 	},
 	"number of replies to AttachExact":  func(_ *testing.T, d *coretest.Driver) any { return len(d.Batch(1, attachExact("e", 1, 0))) },
 	"number of replies to AttachLeased": func(_ *testing.T, d *coretest.Driver) any { return len(d.Batch(1, attachLeased("e", 1, 0))) },
+	"pieces after a resume":             piecesAfterAResume,
 	"the deployment's id": func(_ *testing.T, d *coretest.Driver) any {
 		d.Control(&entry.Parameter{Name: core.ParameterDeployment, Value: "id"})
 		return fmt.Sprintf("%q", d.Machine.Deployment())
@@ -172,6 +192,16 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 		var s core.Salvage
 		d.Machine.Salvage(entry.CopyKey{ID: "v1"}, &s)
 		return s.Counts().Retained
+	},
+	"number of deliveries to a member that is too small": func(_ *testing.T, d *coretest.Driver) any {
+		small, large := entry.Ref{Session: 3, Epoch: 1, Channel: 1}, entry.Ref{Session: 4, Epoch: 1, Channel: 1}
+		shared := entry.Subscription{Name: "$share/g/t", Exchange: "amq.topic", Queue: "shared", Key: "t", Shared: true}
+		limited := shared
+		limited.SetSizeLimit(10)
+		d.Batch(1, attachSubscriber("a"), &entry.SubscriberOpen{Ref: small}, &entry.Subscribe{Ref: small, Subscription: limited},
+			attachSubscriber("b"), &entry.SubscriberOpen{Ref: large}, &entry.Subscribe{Ref: large, Subscription: shared})
+		effects := d.Batch(1, &entry.Publish{Ref: large, Record: topicRecord("t", "more than ten bytes")})
+		return len(slices.DeleteFunc(effects, func(e core.Effect) bool { return e.Kind != core.EffectDelivered || e.Session != 3 }))
 	},
 	"number of retained messages of a user who may have one": func(t *testing.T, d *coretest.Driver) any {
 		d.Control(&entry.Quotas{Retained: 1})
@@ -201,6 +231,12 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 	"number of registered vhosts after RestorePut": func(_ *testing.T, d *coretest.Driver) any {
 		d.Control(&entry.RestorePut{VhostPut: entry.VhostPut{ID: "v2", Name: "other", Group: 1}})
 		return len(d.Machine.RegisteredVhosts())
+	},
+	"name of a restored vhost after RestoreReplace": func(_ *testing.T, d *coretest.Driver) any {
+		d.Control(&entry.VhostPut{ID: "v2", Name: "old", Group: 1},
+			&entry.RestorePut{VhostPut: entry.VhostPut{ID: "v3", Name: "new", Group: 1}},
+			&entry.RestoreReplace{ID: "v3", Replaced: "v2"})
+		return d.Machine.RegisteredVhostByID("v3").Name
 	},
 	"number of levels that a revival adds": func(_ *testing.T, d *coretest.Driver) any {
 		before := d.Machine.Level()

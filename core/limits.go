@@ -18,7 +18,7 @@ type bounds struct {
 	groupIDs         int // deduplication ids per group; about 60 bytes each
 	exchangeKeys     int // keys of deduplicating exchanges, per vhost; about 250 bytes each
 	retained         int // retained messages per vhost; about 300 bytes each
-	numbering        int // publishers with sequence numbers, per group; about 700 bytes each
+	numbering        int // publishers with sequence numbers, per group; 700 bytes to 17 KB each
 	tombstones       int // of deleted vhosts, in the system group
 	clears           int // purged messages, and queues of deleted vhosts, that one entry frees
 	// dues limits the timers and expiries that one entry processes. The rest stay due.

@@ -8,7 +8,6 @@ type Limits struct {
 	PatternSteps Overrun // matching a policy's pattern against a name reached the work limit
 	LikeSteps    Overrun // evaluating a binding's selector reached the work limit
 	Annotations  Overrun // a delivery was settled without its annotations
-	Cascades     Overrun // a dead letter of a dead letter was treated as unroutable
 	SessionIDs   Overrun // a session forgot deduplication ids as soon as it had recorded them
 	GroupIDs     Overrun // the group forgot deduplication ids to make room
 	ExchangeKeys Overrun // a vhost forgot a key of a deduplicating exchange to make room

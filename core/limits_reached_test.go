@@ -24,7 +24,7 @@ func (x *tenant) reached(counter func(*core.Limits) *core.Overrun, count uint64,
 
 func TestAPatternThatGivesUpIsCounted(t *testing.T) {
 	counter := func(l *core.Limits) *core.Overrun { return &l.PatternSteps }
-	x, long := newTenant(t, entry.LevelGuards), strings.Repeat("a", 200)
+	x, long := newTenant(t, levelGuards), strings.Repeat("a", 200)
 	for _, target := range []string{"queues", "connections"} {
 		x.control(&entry.PolicySet{Vhost: "/", Name: target, Pattern: `(a*)(a*)(a*)\1\2\3[bc]`, ApplyTo: target})
 	}
@@ -41,7 +41,7 @@ func TestAPatternThatGivesUpIsCounted(t *testing.T) {
 
 func TestALikeThatGivesUpIsCounted(t *testing.T) {
 	counter := func(l *core.Limits) *core.Overrun { return &l.LikeSteps }
-	x := newTenant(t, entry.LevelGuards)
+	x := newTenant(t, levelGuards)
 	x.queues(1, nil)
 	x.do(bindTo("amq.fanout", nth(0), "", table("x-selector", "a LIKE '%b'")))
 	x.do(publishTo("amq.fanout", "", table("a", "aaa")))
@@ -51,7 +51,7 @@ func TestALikeThatGivesUpIsCounted(t *testing.T) {
 }
 
 func TestDroppedAnnotationsAreCounted(t *testing.T) {
-	x := newTenant(t, entry.LevelGuards)
+	x := newTenant(t, levelGuards)
 	x.queues(1, nil)
 	x.do(publishTo("", nth(0), nil))
 	for i, subject := range []string{"", "queue 'q0'"} {
@@ -66,7 +66,7 @@ func TestDroppedAnnotationsAreCounted(t *testing.T) {
 
 func TestOnlyEarlyLossOfDeduplicationIDsIsCounted(t *testing.T) {
 	counter := func(l *core.Limits) *core.Overrun { return &l.SessionIDs }
-	x := newTenant(t, entry.LevelGuards)
+	x := newTenant(t, levelGuards)
 	x.do(&entry.QueueDeclare{Ref: ref, Name: "q"})
 	x.each(25_000, func(i int) entry.Command {
 		return marked(ref, fmt.Sprint("at once ", i))
@@ -74,7 +74,7 @@ func TestOnlyEarlyLossOfDeduplicationIDsIsCounted(t *testing.T) {
 	if counter(new(x.m.Work().Limits)).Count == 0 {
 		t.Error("25,000 ids in one millisecond are not counted")
 	}
-	x = newTenant(t, entry.LevelGuards)
+	x = newTenant(t, levelGuards)
 	x.do(&entry.QueueDeclare{Ref: ref, Name: "q"})
 	for round := range 25 {
 		x.wait(10)
@@ -85,7 +85,7 @@ func TestOnlyEarlyLossOfDeduplicationIDsIsCounted(t *testing.T) {
 
 func TestDeduplicationIDsThatTheGroupEvictsAreCounted(t *testing.T) {
 	x := &tenant{t: t, m: core.NewNarrow(1), stamp: 1000, effects: map[core.EffectKind]int{}}
-	x.control(&entry.LevelRaise{Level: entry.LevelGuards}, &entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v", Name: "/"})
+	x.control(&entry.LevelRaise{Level: levelGuards}, &entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v", Name: "/"})
 	for session := range uint64(3) {
 		r := entry.Ref{Session: session + 1, Epoch: 1, Channel: 1}
 		name := fmt.Sprint("u", session)

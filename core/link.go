@@ -77,11 +77,6 @@ type Link struct {
 	// Guard is the group's guard of automatic failover, and SourceGuard the one that a standby has
 	// replayed.
 	Guard, SourceGuard entry.Guard
-
-	// Gate and SourceGate are copies of Fence and SourceFence that Machine.Link fills in.
-	//
-	// Deprecated: Use Fence and SourceFence.
-	Gate, SourceGate Gate
 }
 
 // linkRow holds the stored fields of Link.
@@ -169,7 +164,6 @@ func (m *Machine) Link() Link {
 		Rewound: l.Rewound, SourceFence: l.SourceFence, Switch: l.Switch, SwitchState: l.SwitchState,
 		Since: l.Since, Fence: l.Fence, Confirms: l.Confirms, ConfirmsFor: l.ConfirmsFor,
 		ConfirmsWhy: l.ConfirmsWhy, Guard: l.Guard, SourceGuard: l.SourceGuard,
-		Gate: l.Fence, SourceGate: l.SourceFence,
 	}
 }
 

@@ -41,6 +41,9 @@ type Confirm struct {
 	Degrade int64 // how long confirms wait for an absent standby; -1 means forever
 }
 
+// Blocks reports whether confirms wait for an absent standby without a limit.
+func (c Confirm) Blocks() bool { return c.Mode != ConfirmAsync && c.Degrade < 0 }
+
 // defaultMaxLag is the default of link-max-lag, in milliseconds.
 const defaultMaxLag = 5000
 

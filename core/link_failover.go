@@ -95,6 +95,11 @@ func (m *Machine) applyLinkGuard(x *entry.LinkGuard) {
 		} else if !x.Guard.Off {
 			l.Confirms = entry.GateDegraded
 			l.ConfirmsWhy = "the standby may not take over until it has caught up"
+		} else if m.header.ClusterMode == DefaultMode && !slices.ContainsFunc(m.GuardedConfirms(), Confirm.Blocks) {
+			// Otherwise a primary that has continued alone would begin to wait for a standby that may be gone.
+			l.Confirms = entry.GateOff
+			l.ConfirmsFor = ""
+			l.ConfirmsWhy = "automatic failover is off, and confirms wait again once the standby has caught up"
 		}
 		m.linked(x.Kind(), l.ConfirmsWhy)
 	}
@@ -104,7 +109,7 @@ func (m *Machine) applyLinkGuard(x *entry.LinkGuard) {
 // A policy or a cluster mode of async is the operator's consent to loss, and acts as bounded.
 // A Degrade of 0 stands for failover's default.
 func (m *Machine) GuardedConfirms() (list []Confirm) {
-	cluster := m.clusterMode()
+	cluster := m.chosenMode()
 	for _, v := range m.vhosts {
 		if m.vhost[v.Name] == v {
 			list = append(list, v.modeSources(cluster).guardedConfirm(v.Name))

@@ -11,7 +11,25 @@ import (
 
 // A vhost's replication mode comes from its operator policy, else from its policy, and else from the cluster.
 
+// DefaultMode is the entry.ReplicationMode.Definition of a pair whose operator has chosen no mode. It is sync. Confirms
+// wait for a lost standby without a limit, or for automatic failover's time.
+const DefaultMode = "default"
+
 var modeKeys = []string{policyConfirm, policyMaxLag, policyOnLoss}
+
+// SetsMode reports whether a policy's definition has a key of the replication mode.
+func SetsMode(definition []byte) bool {
+	t, _ := message.ParseTable(definition) // an invalid table has no keys
+	return slices.ContainsFunc(modeKeys, modeSources{t}.has)
+}
+
+// MayWeakenMode reports whether a policy's definition says anything of the replication mode but that it is synchronous.
+func MayWeakenMode(definition []byte) bool {
+	t, _ := message.ParseTable(definition) // an invalid table has no keys
+	return slices.ContainsFunc(t, func(f message.Field) bool {
+		return slices.Contains(modeKeys, f.Key) && (f.Key != policyConfirm || f.Value != "sync")
+	})
+}
 
 // modeSources has the definitions from which a vhost takes the keys of its replication mode, in descending precedence.
 type modeSources []message.Table
@@ -64,6 +82,17 @@ func (v *vhost) modeSources(cluster message.Table) modeSources {
 }
 
 func (m *Machine) clusterMode() message.Table {
+	if m.header.ClusterMode == DefaultMode {
+		return message.Table{{Key: policyConfirm, Value: ConfirmSync.String()}}
+	}
+	return m.chosenMode()
+}
+
+// chosenMode is clusterMode without DefaultMode, in whose place automatic failover has defaults of its own.
+func (m *Machine) chosenMode() message.Table {
+	if m.header.ClusterMode == DefaultMode {
+		return nil
+	}
 	t, _ := message.ParseTable([]byte(m.header.ClusterMode)) // applyReplicationMode has checked it
 	return t
 }
@@ -96,7 +125,8 @@ func CheckReplicationMode(definition []byte) error {
 func (m *Machine) applyReplicationMode(x *entry.ReplicationMode) {
 	// Without the stamp, a node that lags in the system group would bring an earlier mode back.
 	outdated := x.AsOf < m.header.ModeAsOf
-	invalid := x.Definition != "" && CheckReplicationMode([]byte(x.Definition)) != nil
+	isDefault := x.Definition == DefaultMode && m.has(feature.SynchronousPairs)
+	invalid := x.Definition != "" && !isDefault && CheckReplicationMode([]byte(x.Definition)) != nil
 	if !m.has(feature.ClusterReplicationMode) || outdated || invalid {
 		return
 	}
@@ -129,4 +159,23 @@ func (m *Machine) ModePolicy(vhost string) (name, pattern string) {
 		}
 	}
 	return "", ""
+}
+
+// SetsMode reports whether a policy can change its vhost's replication mode.
+func (p PolicyInfo) SetsMode() bool {
+	t, _ := message.ParseTable(p.Definition) // it parsed when the policy was set
+	return p.ApplyTo == "vhost" && slices.ContainsFunc(modeKeys, modeSources{t}.has)
+}
+
+// Waiting says whether a vhost's confirms wait for a standby now.
+type Waiting struct {
+	Waits bool
+	// Alone is set if neither the cluster's mode nor automatic failover makes every group wait.
+	Alone bool
+}
+
+// Waiting returns the Waiting of a vhost.
+func (m *Machine) Waiting(vhost string) Waiting {
+	waits := m.link.Confirms != entry.GateOff && slices.ContainsFunc(m.Confirms(), func(c Confirm) bool { return c.Vhost == vhost })
+	return Waiting{Waits: waits, Alone: waits && !m.link.Guard.On() && !m.clusterWaits()}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/coretest"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
@@ -37,4 +39,28 @@ func TestOnlyAPolicyWithAModeChangesAVhostsMode(t *testing.T) {
 			t.Errorf("%s: %s, want [%s]", name, got, c.want)
 		}
 	}
+}
+
+func TestTheDefaultModeBlocksOnlyWithoutAutomaticFailover(t *testing.T) {
+	d := started(t)
+	guard := func(g entry.Guard) {
+		d.Control(&entry.LinkGuard{Cluster: coretest.SourceCluster, Guard: g, Reader: "b"})
+	}
+	expect := func(want string, state entry.GateState) {
+		t.Helper()
+		if got := fmt.Sprint(d.Machine.Confirms()); got != want || d.Machine.Link().Confirms != state {
+			t.Errorf("%s with the gate %v, want %s with %v", got, d.Machine.Link().Confirms, want, state)
+		}
+	}
+	const blocking = "[{ sync 5000 -1} {/ sync 5000 -1}]"
+	d.Control(&entry.ReplicationMode{Definition: core.DefaultMode, AsOf: 1})
+	expect(blocking, entry.GateOff)
+	guard(entry.Guard{Number: 2})
+	expect("[{/ sync 5000 0}]", entry.GateDegraded)
+	guard(entry.Guard{Number: 4, Off: true})
+	expect(blocking, entry.GateOff)
+	d.Control(confirmPolicy("p", ".*", "link-confirm", "sync"))
+	guard(entry.Guard{Number: 5, Standby: "b"})
+	guard(entry.Guard{Number: 6, Off: true})
+	expect(blocking, entry.GateUp) // the policy has asked to block
 }

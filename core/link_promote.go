@@ -41,6 +41,8 @@ func (m *Machine) applyLinkPromote(x *entry.LinkPromote) {
 	m.nowhere.List = m.nowhere.List[:0]
 	m.beginPromoted(x.Generation.Number, x.Switch)
 	m.fx = fx
+	// Replayed entries have no effects. Without this, a node would drop the first events.
+	fx.Rebound = true
 	m.linked(x.Kind(), "")
 }
 
@@ -116,7 +118,7 @@ func (m *Machine) keepsOffsets(v *vhost, kind string) bool {
 	case !m.has(feature.KeptOffsets):
 		return false
 	case kind == entry.PromotionGuarded:
-		return v.modeSources(m.clusterMode()).guardedConfirm(v.Name).Mode == ConfirmSync
+		return v.modeSources(m.chosenMode()).guardedConfirm(v.Name).Mode == ConfirmSync
 	}
 	return kind == entry.PromotionPlanned
 }

@@ -42,6 +42,14 @@ func TestAPromotionCutsAtThePosition(t *testing.T) {
 	}
 }
 
+func TestAPromotionMakesItsNodeReadTheBindingsOfReportsAgain(t *testing.T) {
+	s := started(t).Standby()
+	var fx core.Effects
+	if err := s.Machine.Apply(s.Index+1, control(s.Stamp, promotion), &fx); err != nil || !fx.Rebound {
+		t.Errorf("error %v, rebound %v", err, fx.Rebound)
+	}
+}
+
 func TestAPromotionEndsAnonymousSessionsAndReturnsTheirDeliveries(t *testing.T) {
 	_, s := promoted(t)
 	queues := coretest.Queues(s.Machine, "/")

@@ -83,7 +83,7 @@ func (m *Machine) HasPublish(former *SessionInfo, x *entry.Publish) (has, known 
 	case isRepeated:
 		return true, true
 	case isNew:
-		return false, s.ID == former.ID && (len(t.Digest) == 0 || m.windowSpansPromotion(s))
+		return false, s.ID == former.ID && (t.numbered() || m.windowSpansPromotion(s))
 	}
 	return false, false
 }

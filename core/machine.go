@@ -440,6 +440,8 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyConsumerTimeout(x)
 	case *entry.ReplicationMode:
 		m.applyReplicationMode(x)
+	case *entry.ClientRules:
+		m.applyClientRules(x)
 	case *entry.QuorumRules:
 		m.applyQuorumRules(x)
 	case *entry.Quotas:
@@ -495,6 +497,10 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyAbandoned(x)
 	case *entry.Unreadable:
 		m.applyUnreadable(x)
+	case *entry.Revoked:
+		m.applyRevoked(x)
+	case *entry.Unsent:
+		m.applyUnsent(x)
 	case *entry.SubscriberUpdate:
 		m.applySubscriberUpdate(x)
 	case *entry.SubscriberSlow:
@@ -519,6 +525,8 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyPullOffer(x)
 	case *entry.SessionClose:
 		m.applySessionClose(x)
+	case *entry.SessionHandOver:
+		m.applySessionHandOver(x)
 	default:
 		if !m.applyExact(cmd) && !m.applyAccess(cmd) && !m.applyLink(cmd) && !m.applyVhosts(cmd) && !m.applyToFragment(cmd) {
 			m.applyOnChannel(cmd)
@@ -560,6 +568,8 @@ func (m *Machine) applyOnChannel(cmd entry.Command) {
 		m.applyRetainedDelete(x)
 	case *entry.Move:
 		m.applyMove(x)
+	case *entry.Tally:
+		m.applyTally(x)
 	case *entry.Remove:
 		m.applyRemove(x)
 	case *entry.DelayEnd:

@@ -110,6 +110,7 @@ func (w *walk) publishLater(h *modelChannel) {
 	case h.tx && delay == 0: // routed now, enters at the commit
 		to := []*modelQueue{w.m.queues[name]}
 		h.published = append(h.published, func() { w.m.enter(0, 0, to) })
+		h.targets = append(h.targets, to...)
 	case h.tx:
 		h.published = append(h.published, begin)
 	default:
@@ -140,7 +141,7 @@ func (m *model) lateRefusal(h *modelChannel, e *core.Effect) bool {
 	}
 	for _, d := range h.flight {
 		if !d.noAck && m.alive(d.queue) && m.now-d.made >= h.timeLimit(&d) {
-			m.release(h, entry.Modified)
+			m.fail(h)
 			h.late = true
 			return true
 		}
@@ -154,6 +155,7 @@ func (w *walk) reviveLate() {
 	for _, id := range slices.SortedFunc(maps.Keys(w.m.channels), compareIDs) {
 		if h := w.m.channels[id]; h.late {
 			h.late = false
+			w.m.release(h, entry.Modified)
 			w.m.check(w.d.Batch(nodeOf(id.session), &entry.ChannelClose{Ref: h.ref()}, &entry.ChannelOpen{Ref: h.ref()}))
 		}
 	}

@@ -97,9 +97,11 @@ type modelChannel struct {
 	flight        map[uint64]modelDelivery
 	refusal       bool // the current command should be refused
 	late          bool // the machine refused it for a delivery that was not settled in time
+	failed        bool // it was refused, and is not open again
 	tx            bool
-	published     []func()   // the uncommitted publishes
-	settled       [][]uint64 // the tags of each uncommitted settlement, parallel to outcomes
+	targets       []*modelQueue // a queue for each copy of an uncommitted publish
+	published     []func()      // the uncommitted publishes
+	settled       [][]uint64    // the tags of each uncommitted settlement, parallel to outcomes
 	outcomes      []entry.Outcome
 	gets          int // expected returns of the current command
 	getFrom       string
@@ -122,7 +124,12 @@ func (m *model) publish(h *modelChannel, priority, expiration int, queues ...str
 	}
 	if h.tx {
 		h.published = append(h.published, func() { m.enter(priority, expiration, to) })
+		h.targets = append(h.targets, to...)
 		return
+	}
+	if free := slices.DeleteFunc(slices.Clone(to), m.full); !h.confirm && len(free) > 0 && len(free) < len(to) {
+		m.enter(priority, expiration, slices.DeleteFunc(to, func(q *modelQueue) bool { return !m.full(q) }))
+		to = free
 	}
 	taken := m.enter(priority, expiration, to)
 	switch {
@@ -135,6 +142,15 @@ func (m *model) publish(h *modelChannel, priority, expiration int, queues ...str
 
 // commit applies a transaction's publishes and settlements.
 func (m *model) commit(h *modelChannel) {
+	added := map[*modelQueue]int{}
+	for _, q := range h.targets {
+		added[q]++
+		if m.alive(q) && q.limit > 0 && q.rejects() && len(q.ready)+added[q] > q.limit {
+			h.refusal = true
+			m.fail(h)
+			return
+		}
+	}
 	for _, f := range h.published {
 		f()
 	}
@@ -148,6 +164,7 @@ func (m *model) commit(h *modelChannel) {
 
 func (h *modelChannel) rollback() {
 	h.published = nil
+	h.targets = nil
 	h.settled = nil
 	h.outcomes = nil
 }
@@ -203,7 +220,7 @@ func (q *modelQueue) put(x modelMessage) {
 func (m *model) end(h *modelChannel, tag uint64, outcome entry.Outcome) {
 	d := h.flight[tag]
 	delete(h.flight, tag)
-	if d.noAck || !m.alive(d.queue) || outcome == entry.Accepted {
+	if !m.alive(d.queue) || outcome == entry.Accepted {
 		return
 	}
 	if outcome == entry.Rejected {
@@ -211,12 +228,14 @@ func (m *model) end(h *modelChannel, tag uint64, outcome entry.Outcome) {
 		return
 	}
 	d.redelivered = true
-	if outcome == entry.Modified {
+	if outcome == entry.Modified && !d.noAck {
 		d.failed++
 	}
 	switch {
 	case d.death != "":
 		d.queue.dead[d.death]++
+	case d.noAck:
+		d.queue.put(d.modelMessage)
 	case d.queue.failures > 0 && d.failed > d.queue.failures:
 		m.deadLetter(d.queue, "delivery_limit")
 	case d.queue.retry.wait(d.failed, outcome) > 0:
@@ -294,7 +313,7 @@ func (m *model) settle(h *modelChannel, x *entry.Settle) {
 	bad := (x.Multiple && x.Last != 0 && !there(x.Last)) || (!x.Multiple && len(tags) != int(x.Last-x.First+1))
 	if bad {
 		h.refusal = true
-		m.release(h, entry.Modified)
+		m.fail(h)
 		return
 	}
 	if h.tx {
@@ -306,8 +325,19 @@ func (m *model) settle(h *modelChannel, x *entry.Settle) {
 	}
 }
 
-// release is what closing or failing a channel does.
+// fail is release for a channel whose connection stays. It keeps its no-ack deliveries.
+func (m *model) fail(h *modelChannel) {
+	kept := maps.Clone(h.flight)
+	maps.DeleteFunc(kept, func(_ uint64, d modelDelivery) bool { return !d.noAck })
+	maps.DeleteFunc(h.flight, func(_ uint64, d modelDelivery) bool { return d.noAck })
+	m.release(h, entry.Modified)
+	h.flight = kept
+	h.failed = true
+}
+
+// release is what the end of a channel does.
 func (m *model) release(h *modelChannel, how entry.Outcome) {
+	h.failed = false
 	h.consumers = nil
 	for _, tag := range inTurn(slices.Sorted(maps.Keys(h.flight)), how) {
 		m.end(h, tag, how)

@@ -49,6 +49,7 @@ type Incident struct {
 	Kind           IncidentKind
 	Content                 // Record is set only for IncidentPublished, and Extra never
 	Queue          string   // "" if no queue is involved
+	QueueID        uint32   // set with Queue, and for a delivery whose queue no longer exists
 	Private        bool     // the queue is exclusive, holds the broker's reports, or no longer exists
 	Handover       Handover // set for IncidentLeft and IncidentArrived
 	DedupID, Trace []byte   // as in entry.Publish; set for IncidentPublished
@@ -65,7 +66,7 @@ type Handover struct {
 }
 
 // Actor is the client that has caused an incident. The zero value is the broker.
-type Actor struct{ User, Connection, Session, Consumer string }
+type Actor struct{ User, Connection, Title, Session, Consumer string }
 
 // Observer receives the incidents of one vhost. An Incident is valid only during the call.
 type Observer interface {
@@ -77,10 +78,6 @@ type Observer interface {
 	// Requested reports that a user has purged or deleted a queue of a fragmented vhost. Only the
 	// first fragment knows the user.
 	Requested(kind IncidentKind, queue, user string)
-}
-
-// QueueObserver is an optional interface of Observer.
-type QueueObserver interface {
 	// QueueDeleted reports the deletion of a queue, even of an empty one.
 	QueueDeleted(name string)
 }
@@ -126,6 +123,7 @@ func (o *observation) wants(v *vhost, q *queue, x Incident) bool {
 	o.queue = q
 	if o.incident = x; q != nil {
 		o.incident.Queue = q.Name
+		o.incident.QueueID = q.ID
 		o.incident.Private = q.Owner != 0 || q.Holds != 0
 		if q.Owner != 0 {
 			o.incident.ClientID = o.m.session[q.Owner].clientID()
@@ -155,7 +153,7 @@ func (p *pending) content() Content { return Content{Loc: p.Loc, Size: p.Size, P
 
 // actor describes a session's client. consumer is a consumer's number, or 0.
 func (s *session) actor(consumer uint32) Actor {
-	by := Actor{User: s.User, Connection: s.Connection, Session: s.Key}
+	by := Actor{User: s.User, Connection: s.Connection, Title: s.Title, Session: s.Key}
 	if c := s.vhost.consumer[consumer]; c != nil {
 		by.Consumer = c.Tag
 	}

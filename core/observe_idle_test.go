@@ -17,6 +17,7 @@ type chronicle map[message.Loc][]string
 
 func (chronicle) Wants(*core.Incident) bool                   { return true }
 func (chronicle) Requested(core.IncidentKind, string, string) {}
+func (chronicle) QueueDeleted(string)                         {}
 
 func (c chronicle) Observe(x *core.Incident, _ core.Actor, text string) {
 	c[x.Loc] = append(c[x.Loc], x.ClientID+": "+text)

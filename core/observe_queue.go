@@ -43,6 +43,7 @@ func (m *Machine) ObservedCopy() (extra *Extra, lifetime int64) {
 func (o *observation) flight(kind IncidentKind, h *channel, r ledger.Record, text string) {
 	v := h.session.vhost
 	x := v.incidentOf(kind, &r.Ref)
+	x.QueueID = r.Queue
 	x.Private = true
 	x.ClientID = h.session.clientID()
 	if o.wants(v, v.queueByID(r.Queue), x) {
@@ -194,8 +195,8 @@ func (o *observation) requested(kind IncidentKind, h *channel, q *queue, user st
 
 // deleting records why a queue is being deleted, unless that is already known.
 func (o *observation) deleting(q *queue) {
-	if also, ok := o.Observer.(QueueObserver); ok && o.covers(q.vhost) {
-		also.QueueDeleted(q.Name)
+	if o.covers(q.vhost) {
+		o.QueueDeleted(q.Name)
 	}
 	text := "deleted with its queue"
 	switch wait := q.unusedFor(); {

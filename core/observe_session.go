@@ -56,6 +56,8 @@ func (o *observation) disconnected(s *session, how ending) {
 		cause = "its client's node went down, or the cluster failed over"
 	case drained:
 		cause = "the stop or drain of its node, or a switchover, closed its connection"
+	case revoked:
+		cause = "its user lost access"
 	case relocated:
 		cause = "a move of the vhost closed its connection"
 	default:

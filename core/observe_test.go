@@ -19,6 +19,7 @@ type bookkeeper struct {
 
 func (*bookkeeper) Wants(*core.Incident) bool                   { return true }
 func (*bookkeeper) Requested(core.IncidentKind, string, string) {}
+func (*bookkeeper) QueueDeleted(string)                         {}
 
 func (b *bookkeeper) Observe(x *core.Incident, _ core.Actor, text string) {
 	b.kinds[x.Kind]++

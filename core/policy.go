@@ -167,21 +167,6 @@ func CheckPolicy(x *entry.PolicySet) error {
 	return err
 }
 
-// PolicyLevel is the feature level that a group needs for a policy. The policy has been checked.
-func PolicyLevel(x *entry.PolicySet) uint64 {
-	p, err := newPolicy(0, x, entry.Level)
-	if err != nil {
-		return 0
-	}
-	if _, ok := p.definition.Get(policyTimeoutAction); ok {
-		return feature.ReleasingTimeouts.Level()
-	}
-	if slices.ContainsFunc(p.definition, func(f message.Field) bool { return isDeduplicationKey(f.Key) }) {
-		return feature.Deduplication.Level()
-	}
-	return p.level()
-}
-
 func (p *policy) level() uint64 {
 	return max(p.pattern.Level(), p.users.Level())
 }

@@ -31,8 +31,9 @@ type publication struct {
 	// The stage routePublish sets divisible if the publish goes through an exchange.
 	divisible bool // a task may enqueue the message in slices
 
-	// The stage admitPublish sets this.
-	traced *tracing // nil unless the message is traced
+	// The stage admitPublish sets these.
+	traced  *tracing // nil unless the message is traced
+	partial bool     // a full queue misses the message, and its publisher must get no confirm
 
 	// The router calls these only if it needs the headers. They are bound once, which saves an
 	// allocation for each message.
@@ -82,7 +83,7 @@ func (m *Machine) applyPublish(p *publication) (accepted bool) {
 }
 
 // admitPublish is the third stage. It removes the queues that already hold a duplicate, and rejects
-// the message if one of the others is full.
+// the message if one of the others is full. If no nack would tell the publisher, only the full queues miss it.
 func (m *Machine) admitPublish(h *channel, p *publication) (admitted bool) {
 	v := h.session.vhost
 	if len(p.held) > 0 && !m.has(feature.DelaysAnywhereOnRoute) {
@@ -98,6 +99,15 @@ func (m *Machine) admitPublish(h *channel, p *publication) (admitted bool) {
 	if v.rejecting > 0 {
 		full = v.firstRefusing(p.routes, p.body)
 	}
+	var missed []uint32
+	p.partial = false
+	if full != nil && (!h.Confirm || p.cmd.Presettled || p.nackless(h)) {
+		rejects := func(q *queue) bool { return q.refuses(p.body) }
+		if missed = m.splitOffFull(v, &p.destinations, rejects); missed != nil {
+			full = nil
+			p.partial = p.nackless(h)
+		}
+	}
 	if p.marked && m.halts(h, p, full) {
 		countRefusal(h, p)
 		m.live.removeParts(p.parts)
@@ -109,6 +119,10 @@ func (m *Machine) admitPublish(h *channel, p *publication) (admitted bool) {
 	p.traced = nil
 	if len(p.cmd.Trace) > 0 {
 		p.traced = m.tracingOf(v, &p.cmd, len(p.held) > 0)
+	}
+	if missed != nil {
+		m.noteFullQueue(h.session)
+		m.turnAwayCopy(v, missed, p.loc, uint32(len(p.cmd.Record)), &p.messageMeta, m.sideDataOf(v, p))
 	}
 	if full != nil {
 		m.rejectPublish(h, p, full)
@@ -185,7 +199,9 @@ func (m *Machine) numberPublish(v *vhost, p *publication) ready.Ref {
 
 // confirmPublish is the last stage. It confirms the publish, and reports it if it is traced.
 func (m *Machine) confirmPublish(h *channel, p *publication, number uint64, cause Trouble) {
-	if e := m.confirm(h, EffectConfirmed, ""); e != nil {
+	if p.partial {
+		m.confirm(h, EffectNacked, NackPartial)
+	} else if e := m.confirm(h, EffectConfirmed, ""); e != nil {
 		e.Messages = h.session.vhost.backlogAhead(p)
 	}
 	if p.traced != nil {
@@ -219,43 +235,6 @@ func (m *Machine) enqueueAll(v *vhost, routes []uint32, r ready.Ref, x *messageM
 	for _, id := range routes {
 		m.live.add(r.Loc, r.Size)
 		m.enter(v.queueByID(id), r, x)
-	}
-}
-
-// firstRefusing returns the first queue in routes that is full and rejects a message with a body of
-// that size, or nil. If one queue rejects a message, no queue gets it.
-func (v *vhost) firstRefusing(routes []uint32, body uint64) *queue {
-	if v.rejecting == 0 {
-		return nil
-	}
-	for _, id := range routes {
-		if q := v.queueByID(id); q.refuses(body) {
-			return q
-		}
-	}
-	return nil
-}
-
-// turnAway drops a rejected message. Full queues with overflow reject-publish-dlx dead-letter it.
-// turnAway overwrites routes.
-func (m *Machine) turnAway(v *vhost, routes []uint32, r ready.Ref, x *messageMeta, with sideData) {
-	if m.observer != nil {
-		m.observer.turnedAway(v.firstRefusing(routes, x.body))
-	}
-	deadLettering := routes[:0]
-	for _, id := range routes {
-		if q := v.queueByID(id); q.set.overflow == rejectPublishDLX && q.set.deadLetters && q.refuses(x.body) {
-			deadLettering = append(deadLettering, id)
-		}
-	}
-	if len(deadLettering) == 0 {
-		m.live.removeParts(with.parts)
-		return
-	}
-	m.putSideData(v, &r, len(deadLettering), with)
-	for _, id := range deadLettering {
-		m.live.add(r.Loc, r.Size)
-		m.deadLetter(v.queueByID(id), &r, reasonMaxLength)
 	}
 }
 

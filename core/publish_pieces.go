@@ -3,6 +3,7 @@ package core
 import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // partBytesMax limits the pieces of a large message that a channel holds until its publish.
@@ -32,6 +33,7 @@ func (m *Machine) takeParts(h *channel) []message.Part {
 	parts := h.Parts
 	h.Parts = nil
 	h.PartBytes = 0
+	h.KeptParts = 0
 	m.touch(h)
 	return parts
 }
@@ -41,4 +43,22 @@ func (m *Machine) dropParts(h *channel) {
 	if len(h.Parts) > 0 {
 		m.live.removeParts(m.takeParts(h))
 	}
+}
+
+func (m *Machine) applyKeepPieces(x *entry.KeepPieces) {
+	if h := m.channelOf(&x.Ref); h != nil && h.session.exact() && m.has(feature.KeptPieces) {
+		h.KeptParts = uint32(len(h.Parts))
+		m.touch(h)
+	}
+}
+
+// dropResentParts releases the pieces that the client of an exact session sends again after a resume.
+func (m *Machine) dropResentParts(h *channel) {
+	if h.KeptParts == 0 {
+		m.dropParts(h)
+		return
+	}
+	m.live.removeParts(h.Parts[h.KeptParts:])
+	h.Parts = h.Parts[:h.KeptParts]
+	h.PartBytes = uint64(partsBytes(h.Parts))
 }

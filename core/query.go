@@ -429,19 +429,6 @@ func (b *binding) info(v *vhost) BindingInfo {
 	return x
 }
 
-// BindingsBy returns the bindings of an exchange, in no order. A node that serves clients uses
-// BindingsOf instead.
-func (m *Machine) BindingsBy(vhost, source string) (list []BindingInfo) {
-	v := m.vhost[vhost]
-	if v == nil || v.exchange[source] == nil {
-		return nil
-	}
-	for _, b := range v.exchange[source].from {
-		list = append(list, b.info(v))
-	}
-	return list
-}
-
 // BindingsFrom returns the bindings of one exchange to a queue or another exchange, in no order. A
 // node that serves clients uses BindingsTo instead.
 func (m *Machine) BindingsFrom(vhost, source, destination string, toQueue bool) (list []BindingInfo) {

@@ -38,13 +38,23 @@ type Holding struct {
 	Delay         uint64   // for entry.DelayEnd
 	Due           int64    // the end of a delay, Unix ms
 	BCC           []string // the hidden routing keys of a delayed message; must not be modified
+	Reason        string   // why a message that waits to be dead-lettered has died
 	Before, After HoldingPlace
+}
+
+// MoveNumber returns the number by which entry.Move names a message. delay is its Holding.Delay.
+func MoveNumber(number, delay uint64) uint64 {
+	if delay != 0 {
+		return heldBack | delay
+	}
+	return number
 }
 
 // HoldingSearch selects the messages of a queue, or delayed messages.
 type HoldingSearch struct {
 	Vhost    string
 	Delayed  bool     // only delayed retries and the messages at delayed exchanges
+	Letters  bool     // with Delayed: only the dead letters that wait in Queue
 	Queue    string   // required unless Delayed is set
 	Exchange string   // only the messages at this delayed exchange
 	Numbers  []uint64 // sorted; if not empty, only these messages
@@ -212,7 +222,11 @@ func (s *holdingScan) selects(x *delayed) bool {
 	if state == HoldingDelayed {
 		return s.q == nil && (s.Exchange == "" || s.Exchange == x.Exchange) && s.wants(heldBack|x.ID)
 	}
-	if s.Exchange != "" || (s.Delayed && !state.isDelayInQueue()) || (s.q != nil && s.q.ID != x.Queue) {
+	wanted := state.isDelayInQueue()
+	if s.Letters {
+		wanted = state == HoldingLetter
+	}
+	if s.Exchange != "" || (s.Delayed && !wanted) || (s.q != nil && s.q.ID != x.Queue) {
 		return false
 	}
 	return s.wants(x.Number) && s.shows(s.v.queue[x.Queue])
@@ -246,6 +260,9 @@ func (m *Machine) delayedHolding(x *delayed) (h Holding) {
 		if x.Annotations.Moved {
 			x.Annotations.describeDeaths(allocated(&h.Extra))
 		}
+	}
+	if h.State == HoldingLetter {
+		h.Reason = reasonNames[x.Reason]
 	}
 	h.Delay = x.ID
 	h.Due = x.Until

@@ -33,7 +33,8 @@ func (m *Machine) LastMessage(vhost string) uint64 {
 	return 0
 }
 
-// leadsWithLetter reports whether the message that is served next is a dead letter.
+// leadsWithLetter reports whether the message that is served next is a dead letter, and not work. A message that has
+// returned to its queue is work. So is one that a delay or a move has brought to a queue that has had consumers.
 func (q *queue) leadsWithLetter() bool {
 	if q.ready.len() == 0 {
 		return false
@@ -43,7 +44,33 @@ func (q *queue) leadsWithLetter() bool {
 		return false
 	}
 	a := q.vhost.annotationsOf(r.Number)
-	return a != nil && a.Moved
+	if a == nil || !a.Moved {
+		return false
+	}
+	cause := Cause(a.Deaths)
+	consumed := q.counters.Delivered+q.counters.DeliveredNoAck > 0
+	return cause.Queue != q.Name && (!consumed || (cause.Reason != reasonNames[reasonExpired] && !cause.Redriven))
+}
+
+// StrandedLetters counts the dead letters that wait in a queue for a route.
+type StrandedLetters struct {
+	Vhost, Queue, Exchange string
+	Count                  int
+}
+
+// StrandedLetters returns some of the queues whose dead letters wait for a route.
+func (m *Machine) StrandedLetters() (list []StrandedLetters) {
+	for _, v := range m.vhosts {
+		if len(v.stranded) == 0 || v.hidden() {
+			continue
+		}
+		for q := range v.queues.all() {
+			if n := v.stranded[q.ID]; n > 0 && len(list) < pausedListed {
+				list = append(list, StrandedLetters{v.Name, q.Name, q.set.deadExchange, n})
+			}
+		}
+	}
+	return list
 }
 
 // DeliveryInfo is a delivery that awaits its settlement, for listings.

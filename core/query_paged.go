@@ -267,10 +267,8 @@ func (m *Machine) CountDemand(vhost, queue string, at *Place, limit int) (consum
 	return consumers, waiting
 }
 
-// Clients counts a node's consumers, and its open channels that have published.
+// Clients counts a node's consumers, and its open channels that have published, by protocol.
 type Clients struct {
-	Publishers, Consumers     int
-	Publishers10, Consumers10 int // the part of each that uses AMQP 1.0
 	PublishersOf, ConsumersOf [entry.Protocols]int
 }
 
@@ -282,34 +280,10 @@ func (m *Machine) CountClients(node uint64, to *Clients, at *Place, limit int) {
 		if h.publishes {
 			publishers = 1
 		}
-		to.Publishers += publishers
-		to.Consumers += len(h.consumers)
 		p := s.protocol()
 		to.PublishersOf[p] += publishers
 		to.ConsumersOf[p] += len(h.consumers)
-		if p == entry.ProtocolAMQP10 {
-			to.Publishers10 += publishers
-			to.Consumers10 += len(h.consumers)
-		}
 	})
-}
-
-// HeldBy counts a user's attached sessions and their open channels in this group, except those at
-// exceptNode. Detached sessions do not count, or a connection limit could stop a client from
-// resuming its own. It examines up to limit sessions.
-func (m *Machine) HeldBy(user string, exceptNode uint64, at *Place, limit int) (sessions, channels int) {
-	for _, s := range next(at, m.sessions.list, limit) {
-		if s.gone || s.User != user || !s.attached() || s.Node == exceptNode {
-			continue
-		}
-		sessions++
-		for _, h := range s.channels {
-			if !h.Parked {
-				channels++
-			}
-		}
-	}
-	return sessions, channels
 }
 
 // listed is an element of a list that is sorted by a positive number.

@@ -1,6 +1,6 @@
 package core
 
-// HeldByOwner counts a user's attached sessions and their open channels. Unlike HeldBy, it
+// HeldByOwner counts a user's attached sessions and their open channels. It
 // distinguishes users of the same name by owner, which identifies an external user. An external
 // user's sessions count whatever name they logged in with.
 func (m *Machine) HeldByOwner(user, owner string, exceptNode uint64, at *Place, limit int) (sessions, channels int) {

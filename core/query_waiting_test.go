@@ -9,7 +9,7 @@ import (
 )
 
 func TestASessionIsListedAtItsLimitOnlyWhileDeliveriesPause(t *testing.T) {
-	x := narrowTenant(t, entry.LevelGuards)
+	x := narrowTenant(t, levelGuards)
 	atLimit := func() bool { return x.m.Sessions("/", new(core.Place), 1)[0].AtLimit }
 	x.do(&entry.Consume{Ref: ref, Queue: nth(0), Tag: "c"})
 	if !atLimit() {

@@ -30,8 +30,7 @@ var unboundedReads = map[string]string{
 	"Idle": offline, "ObserveAfter": offline,
 	"Observe": offline, "Observing": offline, "Survey": offline, "Salvage": offline,
 
-	"BindingsBy": superseded, "BindingsFrom": superseded, "HeldFrom": superseded, "QueueDemand": superseded,
-	"ClientsOf": superseded, "NamedSessions": superseded,
+	"BindingsFrom": "a session calls it only for a binding that its rules would refuse",
 
 	"Contents":  "the store calls it to move live bodies out of old segments",
 	"Listeners": "it visits only the consumers of the broker's reports",
@@ -47,7 +46,6 @@ var unboundedReads = map[string]string{
 const (
 	changesState = "it is no read"
 	offline      = "only tools call it, on a machine that serves no client"
-	superseded   = "it is a released name, and nodes read the same in portions"
 )
 
 // readArguments are the values that the test passes to the state machine's methods, by parameter
@@ -61,7 +59,7 @@ var readArguments = []any{
 	core.RetainedSearch{Vhost: "/", Exchange: "amq.topic", Filter: filterOfKey(longTopic) + "+/missing"},
 	core.HoldingSearch{Vhost: "/", Queue: nth(0)}, core.HoldingSearch{Vhost: "/", Queue: nth(0), Numbers: []uint64{1 << 50}},
 	core.HoldingSearch{Vhost: "/", Delayed: true, Exchange: "missing"},
-	entry.CopyKey{ID: "v"}, entry.ConsumerTimeout{}, []message.Part{{Loc: 1}},
+	entry.CopyKey{ID: "v"}, []message.Part{{Loc: 1}},
 	entry.Credit{Ref: ref, Count: 100, Drain: true}, []string{nth(0)}, []core.Demand(nil), coretest.Record("x", "k", nil, "x"),
 }
 

@@ -469,6 +469,9 @@ func (v *vhost) checkNewQueue(x *entry.QueueDeclare) (Code, string) {
 
 // checkDeclare refuses a declare that does not match the existing queue.
 func (q *queue) checkDeclare(x *entry.QueueDeclare, s *session) (Code, string) {
+	if q.relaxesChecks(x) {
+		return compareArguments(q.vhost.named("queue", q.Name), q.Arguments, x.Arguments, relaxedArguments)
+	}
 	owner := uint64(0)
 	if x.Exclusive {
 		owner = s.ID

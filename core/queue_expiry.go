@@ -223,13 +223,15 @@ func (q *queue) ownReady() int { return q.ready.len() - int(q.pulled) }
 
 // limitedLength returns the number of messages that count towards x-max-length.
 func (q *queue) limitedLength() int64 {
-	return int64(q.ownReady()) + q.scheduled().count - int64(q.slack().Messages)
+	restored, _ := q.restoredExcess()
+	return int64(q.ownReady()) + q.scheduled().count - int64(q.slack().Messages) - restored
 }
 
 // limitedBytes returns the size that counts towards x-max-length-bytes.
 func (q *queue) limitedBytes() uint64 {
 	bytes := q.bodies + uint64(q.scheduled().bodies)
-	return bytes - min(bytes, q.slack().Bytes)
+	_, restored := q.restoredExcess()
+	return bytes - min(bytes, q.slack().Bytes+restored)
 }
 
 // over reports whether the queue exceeds a length limit, and has a message to drop.
@@ -279,6 +281,11 @@ func (q *queue) full(body uint64) bool {
 // restart. RabbitMQ would have deleted it at the restart.
 const abandonedExpiry = 24 * 3600 * 1000
 
+// expiresAbandoned reports whether abandonedExpiry applies.
+func (v *vhost) expiresAbandoned() bool {
+	return v.has(feature.AbandonedQueuesExpire) && !v.has(feature.UnusedQueuesStay)
+}
+
 // use records that a client has used a queue, which restarts or cancels its expiry.
 func (m *Machine) use(q *queue) {
 	m.setOverstay(q, 0)
@@ -301,7 +308,7 @@ func (m *Machine) spare(q *queue) {
 // doubt starts the expiry of a transient queue without consumers after a node's restart. Its client
 // may never return, since RabbitMQ deletes such a queue at a restart.
 func (m *Machine) doubt(q *queue) {
-	if !m.has(feature.AbandonedQueuesExpire) || q.vhost.fragmented() {
+	if !q.vhost.expiresAbandoned() || q.vhost.fragmented() {
 		return
 	}
 	transient := !q.Durable && q.Owner == 0
@@ -314,9 +321,9 @@ func (m *Machine) doubt(q *queue) {
 // unusedFor returns how long the queue may stay unused before it is deleted, or none for no limit.
 func (q *queue) unusedFor() int64 {
 	switch {
-	case q.consumers.len() > 0:
+	case q.consumers.len() > 0, q.keepsRestored(), q.awaitsRestored():
 		return none
-	case q.set.expires == none && q.Used != 0 && q.vhost.has(feature.AbandonedQueuesExpire):
+	case q.set.expires == none && q.Used != 0 && q.vhost.expiresAbandoned():
 		return abandonedExpiry
 	}
 	return q.set.expires

@@ -2,10 +2,12 @@ package core
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A move takes messages out of one queue and into another atomically. Like a dead letter, each gets
@@ -23,7 +25,7 @@ func (m *Machine) applyMove(x *entry.Move) {
 	}
 	switch {
 	case code != CodeOK:
-	case from == to:
+	case from == to && !m.movesOnlyLetters(x):
 		code, text = CodePreconditionFailed,
 			"cannot move messages from "+from.vhost.named("queue", from.Name)+" to itself: choose another destination"
 	case from.stream != nil || to.stream != nil:
@@ -48,6 +50,19 @@ func (m *Machine) applyMove(x *entry.Move) {
 			break
 		}
 		rest = next
+		if number&heldBack != 0 && m.has(feature.WaitingLetterRepair) {
+			m.steps += stepsSeek
+			switch letter := m.openDelayed(from.vhost, number&^heldBack); {
+			case !m.isLetterOf(from, letter):
+			case to.full(letter.Body):
+				left++
+			default:
+				m.endLetter(from, letter)
+				m.enqueueMoved(h, from, to, new(letter.ref()), head, letter)
+				moved++
+			}
+			continue
+		}
 		switch r, ok := from.ready.take(&m.queuePool, number); {
 		case !ok:
 		case m.isExpired(from, &r, false): // it expires in its current queue
@@ -56,20 +71,33 @@ func (m *Machine) applyMove(x *entry.Move) {
 			from.ready.push(&m.queuePool, r)
 			left++
 		default:
-			if m.observer != nil {
-				m.observer.moved(h, from, r)
-			}
 			m.taken(from, &r)
-			m.enqueueMoved(from, to, &r, head)
+			m.enqueueMoved(h, from, to, &r, head, nil)
 			moved++
 		}
 	}
 	m.wait(from) // the source may now have deliveries to make or a length limit to enforce
-	m.replyNamed(h, entry.KindMove, false, to.Name, moved, left)
+	m.replyRepaired(h, entry.KindMove, to.Name, moved, left)
 }
 
-// enqueueMoved enqueues a message that a move has removed from another queue.
-func (m *Machine) enqueueMoved(from, to *queue, r *ready.Ref, head []byte) {
+// movesOnlyLetters reports whether a move names only waiting dead letters, which may return to their own queue.
+func (m *Machine) movesOnlyLetters(x *entry.Move) bool {
+	for rest := x.Messages; len(rest) > 0; {
+		number, _, next, _ := entry.NextMoved(rest)
+		if number&heldBack == 0 {
+			return false
+		}
+		rest = next
+	}
+	return len(x.Messages) > 0 && m.has(feature.WaitingLetterRepair)
+}
+
+// enqueueMoved enqueues a message that a move has removed from another queue. letter is nil unless the message
+// was waiting to be dead-lettered.
+func (m *Machine) enqueueMoved(h *channel, from, to *queue, r *ready.Ref, head []byte, letter *delayed) {
+	if m.observer != nil {
+		m.observer.moved(h, from, *r)
+	}
 	v := from.vhost
 	meta := messageMeta{ttl: none, body: from.bodyOf(r)}
 	meta.keys, head = m.splitHead(head)
@@ -77,8 +105,14 @@ func (m *Machine) enqueueMoved(from, to *queue, r *ready.Ref, head []byte) {
 	if t := v.annotationsOf(r.Number); t != nil {
 		p = t.annotationData
 	}
+	if letter != nil { // without its death, a message that has expired would expire again at once
+		p = afterDeath(&letter.delayedRow, p)
+	}
 	if published := asPublished(head, &meta, p); published != nil {
 		p = published
+	}
+	if p != nil && p.Moved && m.has(feature.MovesEndCycles) {
+		p = p.redriven()
 	}
 	meta.ttl = m.restOfExpiration(from, r, meta.ttl)
 	if p != nil {
@@ -98,6 +132,17 @@ func (m *Machine) enqueueMoved(from, to *queue, r *ready.Ref, head []byte) {
 	m.live.add(n.Loc, n.Size)
 	m.enter(to, n, &meta)
 	m.dispose(v, from, r)
+}
+
+// redriven returns a dead letter's annotations after a move, from which its search for cycles starts again.
+func (t *annotationData) redriven() *annotationData {
+	p := *t
+	p.Spread = 0
+	p.Deaths = slices.Clone(t.Deaths)
+	for i := range p.Deaths {
+		p.Deaths[i].Redriven = true
+	}
+	return &p
 }
 
 // asPublished returns annotations that restore a moved message's original exchange, keys and
@@ -123,9 +168,9 @@ func asPublished(head []byte, x *messageMeta, old *annotationData) *annotationDa
 	return p
 }
 
-// HeadOf returns the part of a message's record that is needed to move it to another queue:
-// exchange, routing keys, priority and expiration. It returns nil for a malformed record.
-func HeadOf(record []byte) []byte {
+// headOf returns the part of a message's record that is needed to move it to another queue: exchange, routing keys,
+// priority and expiration. Unless death is nil, the exchange and keys are the death's. It returns nil for a malformed record.
+func headOf(record []byte, death *Death) []byte {
 	var r message.Record
 	if message.ParseRecord(record, &r) != nil {
 		return nil
@@ -140,6 +185,15 @@ func HeadOf(record []byte) []byte {
 		Expiration: p.Expiration,
 	}
 	headers, _ := message.ParseTable(p.Headers)
+	if death != nil {
+		r.Exchange = []byte(death.Exchange)
+		r.RoutingKey = []byte(death.Keys[0])
+		var cc []any
+		for _, key := range death.Keys[1:] {
+			cc = append(cc, key)
+		}
+		headers = message.Table{{Key: copyHeaders[0], Value: cc}}
+	}
 	var copies message.Table
 	for _, name := range copyHeaders {
 		if value, ok := headers.Get(name); ok {
@@ -180,9 +234,43 @@ func (m *Machine) applyQueuePause(x *entry.QueuePause) {
 	m.replyNamed(h, entry.KindQueuePause, false, q.Name, q.messages(), q.consumers.len())
 }
 
-// GoesAsPublished reports whether a move to a queue gives the message its original exchange and
-// key, so that the Move needs its HeadOf. That is so for ordinary messages, and for a dead letter
-// that returns to the queue where it first died.
-func (x *MessageInfo) GoesAsPublished(to string) bool {
-	return x.Extra == nil || !x.Extra.Moved || x.Extra.FirstQueue == to
+// Revives reports whether a move to a queue gives the message the exchange and keys of a live message, so that the
+// Move needs its record. That is so for ordinary messages, and for a dead letter that returns to a queue where it died.
+func (x *MessageInfo) Revives(to string) bool {
+	return len(x.Deaths()) == 0 || x.Extra.FirstQueue == to || x.laterDeathIn(to) != nil
+}
+
+// laterDeathIn returns a message's death in a queue that it has entered as a dead letter, or nil.
+func (x *MessageInfo) laterDeathIn(queue string) *Death {
+	for i, d := range x.Deaths() {
+		if d.Queue == queue && queue != x.Extra.FirstQueue && len(d.Keys) > 0 {
+			return &x.Extra.Deaths[i]
+		}
+	}
+	return nil
+}
+
+// Deaths returns a message's deaths, most recent first.
+func (x *MessageInfo) Deaths() []Death {
+	if x.Extra == nil {
+		return nil
+	}
+	return x.Extra.Deaths
+}
+
+// Cause returns the death in the queue that gave a message up, or the zero value if it has none. That is the last death,
+// unless the message has only waited in that queue after a consumer had failed, as in a dead-letter queue with a TTL.
+func Cause(deaths []Death) Death {
+	if len(deaths) == 0 {
+		return Death{}
+	}
+	last, before := deaths[0], deaths[min(1, len(deaths)-1)]
+	if !last.byConsumer() && before.byConsumer() && last.Queue != before.Queue && last.Redriven == before.Redriven {
+		return before
+	}
+	return last
+}
+
+func (d Death) byConsumer() bool {
+	return d.Reason == reasonNames[reasonRejected] || d.Reason == reasonNames[reasonDeliveryLimit]
 }

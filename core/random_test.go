@@ -7,11 +7,12 @@ import (
 	"strconv"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/coretest"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
-	"pgregory.net/rapid"
 )
 
 // walk drives the machine and the model with the same random commands.
@@ -196,7 +197,7 @@ func (w *walk) settle(h *modelChannel) {
 
 // revive opens a channel again if the command failed it.
 func (w *walk) revive(h *modelChannel) {
-	if h.last == 0 && len(h.flight) == 0 {
+	if h.failed {
 		w.reopen(h)
 	}
 }
@@ -239,6 +240,7 @@ func (w *walk) transact(h *modelChannel) {
 	case w.pick("commit", 3) > 0:
 		w.m.commit(h)
 		w.do(h, &entry.TxCommit{Ref: h.ref()})
+		w.revive(h)
 	default:
 		h.rollback()
 		w.do(h, &entry.TxRollback{Ref: h.ref()})
@@ -254,8 +256,12 @@ func (w *walk) confirm(h *modelChannel) {
 }
 
 func (w *walk) reopen(h *modelChannel) {
+	w.m.fail(h)
+	w.do(h, &entry.ChannelClose{Ref: h.ref(), Reply: true})
+	written := uint64(w.pick("written at the close", 3))
+	maps.DeleteFunc(h.flight, func(tag uint64, _ modelDelivery) bool { return tag <= written })
 	w.m.release(h, entry.Modified)
-	w.do(h, &entry.ChannelClose{Ref: h.ref(), Reply: true}, &entry.ChannelOpen{Ref: h.ref()})
+	w.do(h, &entry.Unsent{Ref: h.ref(), Written: written}, &entry.ChannelOpen{Ref: h.ref()})
 }
 
 func (w *walk) replaceSession(h *modelChannel) {

@@ -50,24 +50,29 @@ func (in *importer) page() {
 	in.m.touch(p)
 }
 
-// uncommitted exports the publishes of open transactions.
-func (e *exporter) uncommitted() bool {
+// eachExactChannel is eachSession for the channels of exact sessions.
+func (e *exporter) eachExactChannel(export func(*channel) (done bool)) bool {
 	return e.eachSession(func(s *session) bool {
 		for ; s.exact() && e.at.Part < uint64(len(s.channels)); e.at.Part++ {
-			h := s.channels[e.at.Part]
-			done := byIndex(e, h.Pending, &e.at.Item, func(p pending) {
-				e.owned(s, &p)
-				e.u16(&h.Number)
-				e.Contents = append(e.Contents, message.Part{Loc: p.Loc, Size: p.Size})
-				e.Contents = append(e.Contents, p.Parts...)
-			})
-			if !done {
+			if !export(s.channels[e.at.Part]) {
 				return false
 			}
 			e.at.Item = 0
 			e.steps += stepsVisit
 		}
 		return true
+	})
+}
+
+// uncommitted exports the publishes of open transactions.
+func (e *exporter) uncommitted() bool {
+	return e.eachExactChannel(func(h *channel) bool {
+		return byIndex(e, h.Pending, &e.at.Item, func(p pending) {
+			e.owned(h.session, &p)
+			e.u16(&h.Number)
+			e.Contents = append(e.Contents, message.Part{Loc: p.Loc, Size: p.Size})
+			e.Contents = append(e.Contents, p.Parts...)
+		})
 	})
 }
 
@@ -89,5 +94,39 @@ func (in *importer) uncommitted() {
 	s.pending += int32(p.weight())
 	in.m.live.add(uint64(p.Loc), p.Size)
 	in.m.live.addParts(p.Parts)
+	in.m.touch(h)
+}
+
+// keptParts exports the pieces of incomplete messages that their clients do not resend.
+func (e *exporter) keptParts() bool {
+	return e.eachExactChannel(func(h *channel) bool {
+		return byIndex(e, h.Parts[:h.KeptParts], &e.at.Item, func(p message.Part) {
+			e.owned(h.session, &keptPart{h.Number, []message.Part{p}})
+			e.Contents = append(e.Contents, p)
+		})
+	})
+}
+
+type keptPart struct {
+	channel uint16
+	parts   []message.Part
+}
+
+func (x *keptPart) code(c *rowCoder) {
+	c.u16(&x.channel)
+	c.parts(&x.parts)
+}
+
+func (in *importer) keptPart() {
+	var x keptPart
+	s := in.owned(&x)
+	if !in.need(s != nil && s.exact() && s.channel(x.channel) != nil) || !in.locate(x.parts) {
+		return
+	}
+	h := s.channel(x.channel)
+	h.Parts = append(h.Parts, x.parts...)
+	h.PartBytes += uint64(partsBytes(x.parts))
+	h.KeptParts = uint32(len(h.Parts))
+	in.m.live.addParts(x.parts)
 	in.m.touch(h)
 }

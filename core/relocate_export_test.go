@@ -6,12 +6,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/golden"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/testing/golden"
 )
 
 // DescribeCopy lists every row and message of a vhost's copy, without the ids that differ between
@@ -115,7 +115,8 @@ func (d *description) object(o object) {
 		d.add(encoded(&row))
 	case *channel:
 		moved := &channel{channelRow: x.channelRow}
-		moved.Parts = nil // the client resends an incomplete message
+		d.add(d.name(x.Session), x.Number, d.message(ready.Ref{}, x.Parts[:x.KeptParts]...)) // the client resends the others
+		moved.Parts = nil
 		moved.PartBytes = 0
 		moved.Pending = slices.Clone(x.Pending)
 		for i, p := range x.Pending {
@@ -173,5 +174,9 @@ func TestExcerptsLookAsTheirFormatSays(t *testing.T) {
 		}
 		fmt.Fprintf(&now, "section %d %x\n", number, e.buf)
 	}
+	var kept rowCoder
+	kept.encoding = true
+	(&keptPart{300, []message.Part{{Loc: 301, Size: 302}}}).code(&kept)
+	fmt.Fprintf(&now, "a kept piece %x\n", kept.buf)
 	golden.Check(t, "testdata/excerpts.golden", now.String())
 }

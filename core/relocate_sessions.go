@@ -81,9 +81,10 @@ func (e *exporter) channels() bool {
 		return byIndex(e, s.channels, &e.at.Item, func(h *channel) {
 			row := h.channelRow
 			if s.exact() {
-				row.Pending = nil // they have a section of their own
-				row.Parts = nil   // the client resends an incomplete message
+				row.Pending = nil // these have sections of their own
+				row.Parts = nil
 				row.PartBytes = 0
+				row.KeptParts = 0
 			}
 			e.owned(s, &row)
 		})

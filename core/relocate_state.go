@@ -47,6 +47,7 @@ var sections = [...]section{
 	{(*exporter).transcripts, (*importer).transcript},
 	{(*exporter).pages, (*importer).page},
 	{(*exporter).uncommitted, (*importer).uncommitted},
+	{(*exporter).keptParts, (*importer).keptPart},
 }
 
 const (

@@ -31,7 +31,7 @@ func (e *exporter) vhost() bool {
 	e.object(&vhostRow{
 		Messages: v.Messages, Queues: v.Queues, Consumers: v.Consumers, Delayed: v.Delayed,
 		QueueType: v.QueueType, MaxQueues: v.MaxQueues, MaxConnections: v.MaxConnections, copyRow: copyRow{Lenient: v.lenient()},
-		lossRow: v.lossRow, Origin: e.m.asOrigin(), DelaysResume: v.DelaysResume, vhostDelays: v.vhostDelays,
+		lossRow: v.lossRow, Origin: e.m.asOrigin(), DelaysResume: v.DelaysResume, vhostDelays: v.vhostDelays, Tallies: v.Tallies,
 	})
 	return true
 }
@@ -47,6 +47,7 @@ func (in *importer) vhost() {
 	v.Delayed = row.Delayed
 	v.DelaysResume = row.DelaysResume
 	v.vhostDelays = row.vhostDelays
+	v.Tallies = row.Tallies
 	v.QueueType = row.QueueType
 	v.MaxQueues = row.MaxQueues
 	v.MaxConnections = row.MaxConnections

@@ -25,13 +25,13 @@ func (m *Machine) applyRemove(x *entry.Remove) {
 	m.steps += stepsSeek + len(q.ready.more)*stepsVisit
 	removed := 0
 	if r, ok := q.ready.take(&m.queuePool, x.Number); ok {
-		m.observeRepair(h, q, q.vhost.incidentOf(IncidentDeleted, &r), "removed from its queue")
+		m.observeRemoval(h, q, &r, "removed from its queue")
 		m.taken(q, &r)
 		m.dropMessage(q, &r)
 		m.wait(q) // an expired message may have reached the head
 		removed = 1
 	}
-	m.replyNamed(h, x.Kind(), false, q.Name, removed, 0)
+	m.replyRepaired(h, x.Kind(), q.Name, removed, 0)
 }
 
 // dropMessage ends a message that has left its queue and goes nowhere.
@@ -57,6 +57,10 @@ func (m *Machine) applyDelayEnd(cmd *entry.DelayEnd) {
 	m.steps += stepsSeek
 	ended := 1
 	switch x := m.openDelayed(h.session.vhost, cmd.Delay); {
+	case !cmd.Release && m.isLetterOf(q, x):
+		m.observeRemoval(h, q, new(x.ref()), "removed while it was "+x.purpose())
+		m.endLetter(q, x)
+		m.dropMessage(q, new(x.ref()))
 	case x == nil || !x.isNamedBy(cmd, q):
 		ended = 0
 	case cmd.Release:
@@ -64,10 +68,21 @@ func (m *Machine) applyDelayEnd(cmd *entry.DelayEnd) {
 	default:
 		m.cancelDelayed(h, q, x)
 	}
-	m.replyNamed(h, cmd.Kind(), false, cmd.Queue, ended, 0)
+	m.replyRepaired(h, cmd.Kind(), cmd.Queue, ended, 0)
 }
 
 func (x *delayed) number() uint64 { return x.ID }
+
+// isLetterOf reports whether x is a dead letter that waits in q, and that an operator may take. Both may be nil.
+func (m *Machine) isLetterOf(q *queue, x *delayed) bool {
+	return q != nil && x != nil && x.holdingState() == HoldingLetter && x.Queue == q.ID && m.has(feature.WaitingLetterRepair)
+}
+
+// endLetter ends the wait of a dead letter that an operator takes from its queue.
+func (m *Machine) endLetter(q *queue, x *delayed) {
+	m.endDelay(x)
+	m.wakeAfterRead(q)
+}
 
 // isNamedBy reports whether a message waits where the command says. q is the command's queue, or nil.
 func (x *delayed) isNamedBy(cmd *entry.DelayEnd, q *queue) bool {
@@ -96,6 +111,15 @@ func (m *Machine) cancelDelayed(h *channel, q *queue, x *delayed) {
 	m.strays(x)
 	m.live.removeParts(x.Parts)
 	m.live.remove(uint64(x.Loc), x.Size)
+}
+
+// observeRemoval reports that a channel's user has removed a message from its queue.
+func (m *Machine) observeRemoval(h *channel, q *queue, r *ready.Ref, text string) {
+	kind := IncidentDeleted
+	if t := h.session.tally(); t != nil && t.Purges {
+		kind, text = IncidentPurged, "purged"
+	}
+	m.observeRepair(h, q, q.vhost.incidentOf(kind, r), text)
 }
 
 // observeRepair reports an incident that a channel's user has caused. q may be nil.

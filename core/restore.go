@@ -174,6 +174,38 @@ func (m *Machine) applyRestorePut(x *entry.RestorePut) {
 	}
 }
 
+// applyRestoreReplace changes only the registry. The data groups then delete the one vhost, and rename the other.
+func (m *Machine) applyRestoreReplace(x *entry.RestoreReplace) {
+	s := &m.vhostRegistry
+	r, old := s.byID[x.ID], s.byID[x.Replaced]
+	refusal := ""
+	switch {
+	case !m.has(feature.RestoreInPlace):
+		refusal = fmt.Sprintf("replacing a vhost needs feature level %d", feature.RestoreInPlace)
+	case r == nil || r == old || m.Parameter(x.ID, ParameterRestored) == "":
+		refusal = "the restored vhost was deleted, or lost in a failover"
+	case old != nil && old.Name == r.Name: // a repeated request
+	case old == nil || old.Buried != 0:
+		refusal = "the vhost that was to be replaced has been deleted meanwhile"
+	case m.Parameter(old.ID, ParameterProtected) != "":
+		refusal = "vhost '" + old.Name + "' is protected from deletion"
+	case r.Moving:
+		refusal = "vhost '" + r.Name + "' is moving to another Raft group"
+	default:
+		m.leaveTombstone(old)
+		m.withdrawPermissions(r.Name)
+		delete(s.byName, r.Name)
+		r.Name = old.Name
+		s.byName[r.Name] = r
+		m.touch(r)
+	}
+	if refusal != "" {
+		m.answerAccess(x.Kind(), x.Request, CodePreconditionFailed, refusal)
+		return
+	}
+	m.answerAccess(x.Kind(), x.Request, CodeOK, "")
+}
+
 // restorer adds the items of one command to a vhost that is being restored.
 type restorer struct {
 	m   *Machine
@@ -211,6 +243,16 @@ func (m *Machine) applyRestorePart(x *entry.RestorePart, loc message.Loc) {
 			return
 		}
 	}
+}
+
+// RestoreEnds reports whether the items of an entry.RestorePart complete their vhost.
+func RestoreEnds(items []byte) bool {
+	var item restoreItem
+	for c := (rowCoder{buf: items}); len(c.buf) > 0 && c.err == nil && item.Kind != itemEnd; {
+		item = restoreItem{}
+		item.code(&c)
+	}
+	return item.Kind == itemEnd
 }
 
 // restoredBy returns the vhost that a part continues, or nil. It creates the vhost for the first part.
@@ -303,7 +345,9 @@ func (r *restorer) command(x *restoreItem) error {
 			return errItem
 		}
 		return r.change(cmd, 0)
-	case *entry.ExchangeBind, *entry.QueueBind, *entry.QueuePause:
+	case *entry.QueueBind:
+		return r.bind(y, x.Reports.Shuns)
+	case *entry.ExchangeBind, *entry.QueuePause:
 		return r.change(cmd, x.Reports.Shuns)
 	}
 	return errItem

@@ -21,6 +21,57 @@ type restored struct {
 	keys keyedMessage
 }
 
+// restoredBacklog is what a restore has put into a queue with a length limit or x-expires. The queue may exceed its limits,
+// because unacknowledged messages have returned to it, and its clients may come late. So while it has one of these messages,
+// it does not expire, and a limit that drops messages is at least the size of this backlog.
+type restoredBacklog struct {
+	Last            uint64 // the number of the last message
+	Messages, Bytes uint64
+	Bound           bool // the queue has x-expires and a restored binding; see awaitsRestored
+}
+
+// addRestored adds a message that is about to enter a queue to its restoredBacklog.
+func (m *Machine) addRestored(q *queue, number, body uint64) {
+	if (q.trims || q.set.expires != none) && m.has(feature.RestoredMessagesStay) {
+		b := &allocated(&q.Slack).Restored
+		b.Last = number
+		b.Messages++
+		b.Bytes += body
+		m.touch(q)
+	}
+}
+
+// awaitsRestored reports whether a restored message at a delayed exchange may be on its way to a queue. If the queue
+// expired before its clients came, the message would have no route.
+func (q *queue) awaitsRestored() bool { return q.vhost.delayedRestored > 0 && q.slack().Restored.Bound }
+
+// bind restores a binding of a queue.
+func (r *restorer) bind(x *entry.QueueBind, barred ReportSet) error {
+	if q := r.v.queueByName[x.Destination]; q != nil && q.set.expires != none && r.m.has(feature.RestoredMessagesStay) {
+		allocated(&q.Slack).Restored.Bound = true
+		r.m.touch(q)
+	}
+	return r.change(x, barred)
+}
+
+// keepsRestored reports whether a queue may still have a message of its restoredBacklog to deliver.
+func (q *queue) keepsRestored() (keeps bool) {
+	if q.Slack == nil || q.Slack.Restored.Last == 0 {
+		return false
+	}
+	q.ready.heads(func(r ready.Ref) { keeps = keeps || r.Number <= q.Slack.Restored.Last })
+	return keeps || q.scheduled().count > 0
+}
+
+// restoredExcess returns by how many messages and bytes a queue's limits are raised for its restoredBacklog.
+func (q *queue) restoredExcess() (messages int64, bytes uint64) {
+	if !q.trims || !q.keepsRestored() {
+		return 0, 0
+	}
+	b := &q.Slack.Restored
+	return max(int64(b.Messages)-q.set.maxLength, 0), uint64(max(int64(b.Bytes)-q.set.maxBytes, 0))
+}
+
 // keysAfter returns the keys of a message with a history. A dead letter may have a new routing key.
 func (c *restored) keysAfter(h *history) *keyedMessage {
 	if a := h.Annotations; a != nil && a.Moved {
@@ -121,6 +172,7 @@ func (r *restorer) place(p *placement, c *restored) error {
 	if h.Expires != 0 || q.set.maxBytes != none || q.grouped() {
 		m.addNote(q, &ref, note)
 	}
+	m.addRestored(q, ref.Number, c.body)
 	if h.Scheduled && q.set.quorum && m.has(feature.ScheduledMessages) {
 		m.addScheduled(q, ref, max(deliveryTimeOf(c.keys.record), 1)) // an overdue one must also join the end of its queue
 	} else {
@@ -137,7 +189,7 @@ func (r *restorer) delayed(x *restoreItem, c *restored) error {
 	r.hold(c)
 	r.m.addDelay(r.v, delayedRow{
 		Until: x.Stamp, Loc: c.Loc, Size: c.Size, Exchange: x.Name, TTL: x.TTL, Body: c.body, Parts: c.Parts, Skips: x.Reports.Shuns,
-		Annotations: annotationsRow{sideRow{Vhost: r.v.Vhost}, h.Annotations},
+		Annotations: annotationsRow{sideRow{Vhost: r.v.Vhost}, h.Annotations}, Restored: r.m.has(feature.RestoredMessagesStay),
 	})
 	return nil
 }

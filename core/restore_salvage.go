@@ -51,21 +51,19 @@ type SalvageCounts struct {
 	Letters        uint64 // dead letters on their way, which return to their queues
 	LostLetters    uint64 // dead letters whose queue was deleted, which are left out
 
-	Exclusive []string // exclusive queues with messages, which become ordinary queues
-	Temporary []string // queues with messages that are auto-delete, or expire when they are unused
-	Overfull  []string // queues that exceed a length limit, and will drop messages
-	Aging     []string // streams with a maximum age
+	Exclusive  []string // exclusive queues with messages, which become ordinary queues
+	AutoDelete []string // auto-delete queues with messages
+	Aging      []string // streams with a maximum age
 }
 
 // salvagedQueue sums up a queue over the fragments of its vhost.
 type salvagedQueue struct {
-	name                string
-	declare             restoreItem
-	paused              bool
-	exclusive           bool
-	temporary, trims    bool
-	length, bodies      int64
-	maxLength, maxBytes int64
+	name       string
+	declare    restoreItem
+	paused     bool
+	exclusive  bool
+	autoDelete bool
+	length     int64
 }
 
 // left reports whether the restore leaves the queue out: no client would use an empty exclusive queue.
@@ -182,8 +180,6 @@ func (x *salvager) addQueue(q *queue) {
 		x.byName[q.Name] = sum
 		x.queues = append(x.queues, sum)
 	}
-	sum.maxLength += q.set.maxLength // the shares add up, and the sum of absent limits is negative
-	sum.maxBytes += q.set.maxBytes
 	if s := q.stream; s != nil {
 		found := salvagedStream{name: q.Name, group: x.group, number: s.number(), ages: q.set.maxAge != none}
 		for _, closed := range s.closed {
@@ -204,7 +200,7 @@ func salvageQueue(q *queue) *salvagedQueue {
 	}
 	return &salvagedQueue{
 		name: q.Name, declare: commandItem(declare, q.reportAccess), paused: q.Paused, exclusive: exclusive,
-		temporary: declare.AutoDelete || q.set.expires != none, trims: q.trims,
+		autoDelete: declare.AutoDelete,
 	}
 }
 
@@ -243,7 +239,6 @@ func (x *salvager) messageOf(q *queue, r *ready.Ref) (found salvagedMessage, ok 
 func (x *salvager) messageWith(q *queue, r *ready.Ref, parts []message.Part, h history) salvagedMessage {
 	sum := x.byName[q.Name]
 	sum.length++
-	sum.bodies += int64(q.bodyOf(r))
 	if parts != nil {
 		x.parts[r.Number] = parts
 	}
@@ -290,9 +285,9 @@ func (x *salvager) addSession(s *session) {
 	}
 	for _, h := range s.channels {
 		h.flight.Each(func(_ uint64, r *ledger.Record) {
-			if q := x.v.queue[r.Queue]; q != nil && r.Flags&flagNoAck == 0 {
+			if q := x.v.queue[r.Queue]; q != nil && (r.Flags&flagNoAck == 0 || s.subscriber == nil) {
 				ref := r.Ref
-				ref.Flags |= flagRedelivered
+				ref.Flags = ref.Flags&^flagNoAck | flagRedelivered
 				x.counts.Unacknowledged++
 				x.addMessage(q, ref)
 			}
@@ -371,12 +366,7 @@ func (s *Salvage) Counts() SalvageCounts {
 	}
 	c.Queues = len(names(func(*salvagedQueue) bool { return true }))
 	c.Exclusive = names(func(q *salvagedQueue) bool { return q.exclusive })
-	c.Temporary = names(func(q *salvagedQueue) bool { return q.temporary && q.length > 0 })
-	c.Overfull = names(func(q *salvagedQueue) bool {
-		tooLong := q.maxLength >= 0 && q.length > q.maxLength
-		tooLarge := q.maxBytes >= 0 && q.bodies > q.maxBytes
-		return q.trims && (tooLong || tooLarge)
-	})
+	c.AutoDelete = names(func(q *salvagedQueue) bool { return q.autoDelete && q.length > 0 })
 	for _, x := range s.streams {
 		if x.ages {
 			c.Aging = append(c.Aging, x.name)

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/golden"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/coretest"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/testing/golden"
 )
 
 var restores = coretest.NewWalks("restore", "./core -run TestARestoredVhostHasTheMessagesOfItsOriginal", 2000, 400)
@@ -137,9 +137,6 @@ func TestARestoredVhostHasTheMessagesOfItsOriginal(t *testing.T) {
 			}
 		}
 		(&calm{t: x, d: to}).keyed(core.Copies(to.Machine), core.QueueLooks(to.Machine))
-		if len(s.Counts().Overfull) > 0 {
-			return
-		}
 		changing := slices.ContainsFunc(x.d.Machine.Vhosts(), func(v core.VhostInfo) bool { return v.Backlogged })
 		for _, q := range coretest.Queues(x.d.Machine, "/") {
 			restored, _ := to.Machine.Queue("copy", q.Name)
@@ -187,6 +184,84 @@ func TestDamagedItemsOfARestoreDoNoHarm(t *testing.T) {
 	}
 }
 
+// overfullCopy restores a queue with three messages, of which two were unacknowledged, and lets an hour pass.
+func overfullCopy(t *testing.T, d *coretest.Driver, arguments ...any) {
+	from := started(t)
+	from.Batch(1, &entry.QueueDelete{Ref: ref, Name: "q"}, &entry.QueueDeclare{Ref: ref, Name: "q", Arguments: table(arguments...)})
+	get := &entry.Get{Ref: ref, Queue: "q"}
+	from.Batch(1, publish("1"), get, publish("2"), get, publish("3"))
+	restoreInto(d, salvaged(t, from, &core.Salvage{}), rand.New(rand.NewPCG(1, 1)))
+	d.Stamp += 3600_000
+	d.Control(&entry.Tick{})
+	catchUp(d)
+}
+
+func TestLimitsAndExpirySpareRestoredMessages(t *testing.T) {
+	for _, argument := range []string{"x-max-length", "x-max-length-bytes", "x-expires"} {
+		d := restoreTarget(t, 1000)
+		overfullCopy(t, d, argument, int32(1))
+		d.Restart()
+		expect := func(when string, want int) {
+			t.Helper()
+			if got := readyTexts(d, "copy", "q"); len(got) != want {
+				t.Errorf("%s, %s: the queue has %d messages, want %d", argument, when, len(got), want)
+			}
+		}
+		expect("after the restore", 3)
+		get := &entry.Get{Ref: ref, Queue: "q"}
+		d.Batch(1, &entry.Attach{Vhost: "copy", VhostID: "copy"})
+		d.Batch(1, &entry.ChannelOpen{Ref: ref}, get, get, get)
+		expect("during a look at the messages", 0)
+		d.Batch(1, &entry.Settle{Ref: ref, Outcome: entry.Released, First: 1, Last: 3})
+		expect("after that look", 3)
+
+		d.Batch(1, publish("4"), publish("5"), publish("6"), publish("7"))
+		if argument != "x-expires" {
+			expect("after newer messages have displaced them", 1)
+			continue
+		}
+		d.Batch(1, &entry.QueuePurge{Ref: ref, Name: "q"})
+		d.Stamp += 3600_000
+		d.Control(&entry.Tick{})
+		catchUp(d)
+		if _, exists := d.Machine.Queue("copy", "q"); exists {
+			t.Error("the queue does not expire without its restored messages")
+		}
+	}
+}
+
+func TestLimitsAndExpirySpareRestoredDelayedMessages(t *testing.T) {
+	for _, arguments := range [][]any{
+		{"x-max-length", int32(1)}, {"x-max-length-bytes", int32(1)}, {"x-expires", int32(1000)},
+		{"x-max-length", int32(1), "x-overflow", "reject-publish"},
+	} {
+		from := started(t)
+		from.Batch(1,
+			&entry.ExchangeDeclare{Ref: ref, Name: "x", Type: "x-delayed-message", Arguments: table("x-delayed-type", "direct")},
+			&entry.QueueDeclare{Ref: ref, Name: "limited", Arguments: table(arguments...)},
+			&entry.QueueDeclare{Ref: ref, Name: "idle", Arguments: table("x-expires", int32(1000))},
+			&entry.QueueBind{Binding: entry.Binding{Ref: ref, Destination: "limited", Source: "x", Key: "k"}},
+			&entry.QueueBind{Binding: entry.Binding{Ref: ref, Destination: "idle", Source: "x", Key: "other"}})
+		for _, delay := range []int32{10, 20, 600_000} {
+			from.Batch(1, &entry.Publish{Ref: ref, Record: coretest.Record("x", "k", table("x-delay", 60_000+delay), "1")})
+		}
+		d := restoreTarget(t, from.Stamp)
+		restoreInto(d, salvaged(t, from, &core.Salvage{}), rand.New(rand.NewPCG(1, 1)))
+		for range 60 {
+			d.Stamp += 30_000
+			d.Control(&entry.Tick{})
+			catchUp(d)
+			d.Restart()
+		}
+		if got := readyTexts(d, "copy", "limited"); len(got) != 3 {
+			t.Errorf("%v: the queue has %d messages, want 3", arguments, len(got))
+		}
+		if _, exists := d.Machine.Queue("copy", "idle"); exists {
+			t.Errorf("%v: a queue that got no message does not expire", arguments)
+		}
+	}
+}
+
 func TestAnIncompleteRestoreServesNoClient(t *testing.T) {
 	d := started(t)
 	d.Batch(1, publish("1"))
@@ -204,7 +279,7 @@ func TestAnIncompleteRestoreServesNoClient(t *testing.T) {
 
 func TestARestoreNeedsItsFeatureLevel(t *testing.T) {
 	d := coretest.NewReleased(t)
-	d.Control(&entry.LevelRaise{Level: entry.LevelReports})
+	d.Control(&entry.LevelRaise{Level: levelReports})
 	part := partOf(d.Machine, salvaged(t, started(t), &core.Salvage{}), 100)
 	d.Control(&entry.RestorePut{VhostPut: entry.VhostPut{ID: "copy", Name: "copy", Group: 1}}, part)
 	if len(d.Machine.RegisteredVhosts())+len(d.Machine.HeldVhosts()) > 0 {
@@ -226,6 +301,45 @@ func TestARestoreTakesOnlyAFreeName(t *testing.T) {
 	}
 	if list := d.Machine.RegisteredVhosts(); len(list) != 2 || !list[0].Restored || list[1].Restored || list[1].Description != "original" {
 		t.Errorf("the vhosts are %+v", list)
+	}
+}
+
+func TestARestoredVhostReplacesAnotherEntirelyOrNotAtAll(t *testing.T) {
+	for name, c := range map[string]struct {
+		before       entry.Command
+		id, replaced string
+		refusal      string
+	}{
+		"replaced":     {&entry.Tick{}, "new", "old", ""},
+		"repeated":     {&entry.RestoreReplace{ID: "new", Replaced: "old"}, "new", "old", ""},
+		"not restored": {&entry.Tick{}, "old", "new", "restored vhost was deleted"},
+		"itself":       {&entry.Tick{}, "new", "new", "restored vhost was deleted"},
+		"unknown":      {&entry.Tick{}, "new", "other", "deleted meanwhile"},
+		"old deleted":  {&entry.VhostBury{ID: "old"}, "new", "old", "deleted meanwhile"},
+		"new deleted":  {&entry.VhostBury{ID: "new"}, "new", "old", "restored vhost was deleted"},
+		"protected":    {&entry.Parameter{Vhost: "old", Name: core.ParameterProtected, Value: "true"}, "new", "old", "protected"},
+		"moving":       {&entry.VhostPlace{ID: "new", Group: 1, Relocation: entry.Relocation{Moving: true}}, "new", "old", "moving"},
+	} {
+		d := coretest.New(t)
+		d.Control(&entry.UserPut{Name: "app"}, &entry.UserPut{Name: "other"},
+			&entry.VhostPut{ID: "old", Name: "shop", Group: 1, Owner: "app"},
+			&entry.RestorePut{VhostPut: entry.VhostPut{ID: "new", Name: "next", Group: 1, Owner: "other"}}, c.before)
+		m := d.Machine
+		state := func() string { return fmt.Sprint(m.RegisteredVhosts(), m.Permissions()) }
+		before := state()
+		e := d.Control(&entry.RestoreReplace{ID: c.id, Replaced: c.replaced})[0]
+		if c.refusal != "" {
+			if e.Kind != core.EffectRefused || !strings.Contains(e.Text, c.refusal) || state() != before {
+				t.Errorf("%s: %+v, and the state is %s", name, e, state())
+			}
+			continue
+		}
+		v, _ := m.RegisteredVhost("shop")
+		_, stays := m.RegisteredVhost("next")
+		if e.Code != core.CodeOK || v.ID != "new" || stays || !m.RegisteredVhostByID("old").Buried ||
+			fmt.Sprint(m.Permissions()) != "[{app shop .* .* .*}]" {
+			t.Errorf("%s: %+v, and the state is %s", name, e, state())
+		}
 	}
 }
 

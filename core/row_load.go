@@ -400,7 +400,7 @@ func (m *Machine) countLoaded() {
 // its session and of the queues.
 func (h *channel) countHoldings() {
 	s, v := h.session, h.session.vhost
-	s.flying += h.flight.Len()
+	s.flying += int32(h.flight.Len())
 	h.flight.Each(func(tag uint64, r *ledger.Record) {
 		if r.Flags&flagGathered != 0 {
 			s.reserved++

@@ -42,7 +42,7 @@ func TestEntryOfAnUnknownVersionStops(t *testing.T) {
 	if err := d.Machine.Apply(9, data, &core.Effects{}); !errors.Is(err, entry.ErrUnknown) {
 		t.Errorf("an entry of another version: %v, want ErrUnknown", err)
 	}
-	data = coretest.Entry(1, entry.Batch{Commands: []byte{250}})
+	data = coretest.Entry(1, entry.Batch{Commands: []byte{255}})
 	if err := d.Machine.Apply(9, data, &core.Effects{}); !errors.Is(err, entry.ErrUnknown) {
 		t.Errorf("a command of an unknown kind: %v, want ErrUnknown", err)
 	}

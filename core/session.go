@@ -29,6 +29,7 @@ type sessionRow struct {
 	Key string
 
 	Connection string
+	Title      string    // the client's name for that connection, for the message history
 	Failed     bool      // a command was refused with a hard code
 	Barred     ReportSet // the broker reports that its user may not read
 	ExcusedLag uint32    // the low bits of the vhost's Lag that its expiry has allowed for
@@ -77,8 +78,8 @@ type session struct {
 	// Invariant: nil, or in channels.
 	lastUsed *channel
 
-	lastEffect int // place of its newest effect in Effects.List, or in Machine.unsealed
 	counted    *Traffic
+	lastEffect int32 // place of its newest effect in Effects.List, or in Machine.unsealed
 
 	// Invariant: holdings equals a count over all channels.
 	holdings
@@ -110,7 +111,7 @@ func (m *Machine) emit(s *session, kind EffectKind, channel uint16) *Effect {
 	if !m.fx.collects(s.Node) {
 		return nil
 	}
-	s.lastEffect = len(m.fx.List)
+	s.lastEffect = int32(len(m.fx.List))
 	m.fx.List = append(m.fx.List, Effect{})
 	e := &m.fx.List[s.lastEffect] // filled in place, to avoid a copy
 	e.Kind = kind

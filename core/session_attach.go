@@ -89,7 +89,7 @@ func (m *Machine) finishAttach(s *session, c client, request uint64) *Effect {
 		e.Request = request
 		e.State = s.State
 		e.Count = s.Released
-		e.Messages = uint32(s.flying - int(s.reserved))
+		e.Messages = uint32(s.flying - s.reserved)
 		e.Name = s.Address
 	}
 	return e
@@ -157,6 +157,7 @@ func (m *Machine) newSession(v *vhost, old *session, x *entry.AttachOwned) *sess
 		Owner:       x.Owner,
 		Key:         x.Key,
 		Connection:  x.Connection,
+		Title:       x.Title,
 	}}
 	if s.named() {
 		s.Process = x.Process
@@ -196,7 +197,8 @@ func (m *Machine) addSession(s *session) {
 		if isExactKey(s.Key) {
 			s.transcript = &transcript{transcriptRow: transcriptRow{Session: s.ID}, session: s}
 		} else {
-			v.namedOf[s.principal()]++
+			s.countNamed(1)
+			s.indexNamesake(1)
 		}
 		s.indexSubscriber()
 		if !s.attached() {
@@ -206,7 +208,7 @@ func (m *Machine) addSession(s *session) {
 	}
 }
 
-func (s *session) inFlight() int { return s.flying }
+func (s *session) inFlight() int { return int(s.flying) }
 
 // sessionOf returns a command's session. It returns nil if the session is unknown, if the
 // command is from an earlier connection, or if the vhost is leaving its group.
@@ -231,11 +233,14 @@ func (m *Machine) sessionOf(r *entry.Ref) *session {
 }
 
 func (m *Machine) applyDetach(x *entry.Detach) {
-	switch s := m.sessionOf(&x.Ref); {
-	case s == nil:
-	case s.mayHaveGivenUp() && s.flying > s.noAck:
+	s := m.sessionOf(&x.Ref)
+	if s == nil {
+		return
+	}
+	m.returnBestEffort(s)
+	if s.mayHaveGivenUp() && s.flying > s.noAck {
 		m.detach(s, drained)
-	default:
+	} else {
 		m.detach(s, lost)
 	}
 }
@@ -262,7 +267,7 @@ func (m *Machine) detach(s *session, how ending) {
 	if s.exact() {
 		m.freeze(s)
 	} else {
-		m.parkAll(s)
+		m.parkAll(s, false)
 	}
 	m.startWill(s)
 	s.setClient(client{})
@@ -278,6 +283,7 @@ func (m *Machine) detach(s *session, how ending) {
 
 func (m *Machine) applyEnd(x *entry.End) {
 	if s := m.sessionOf(&x.Ref); s != nil {
+		m.returnBestEffort(s)
 		m.closeCleanly(s, lost, closed)
 	}
 }
@@ -311,23 +317,29 @@ func (m *Machine) applySessionClose(x *entry.SessionClose) {
 	if s == nil || s.vhost.suspended() {
 		return
 	}
-	if s.attached() {
-		if e := m.emit(s, EffectDetached, 0); e != nil {
-			e.Command = entry.KindSessionClose
-			e.Text = x.Text
-		}
-	}
+	m.tellClosed(s, x.Text)
 	if m.observer != nil {
 		m.observer.closed(s, x.Text)
 	}
 	m.endSession(s, closed)
 }
 
+// tellClosed tells a session's connection, if it has one, that an operator has closed it.
+func (m *Machine) tellClosed(s *session, text string) {
+	if !s.attached() {
+		return
+	}
+	if e := m.emit(s, EffectDetached, 0); e != nil {
+		e.Command = entry.KindSessionClose
+		e.Text = text
+	}
+}
+
 // end closes a session's channels, deletes its exclusive queues and removes the session.
 func (m *Machine) end(s *session, how ending) {
 	m.endWait(s)
 	m.steps += stepsObject
-	m.closeChannels(s, how)
+	m.closeChannels(s, how, false)
 	m.forgetPublishes(s)
 	m.endSubscriber(s)
 	if s.attached() {
@@ -360,10 +372,8 @@ func (m *Machine) end(s *session, how ending) {
 			m.endTranscript(s.transcript)
 		}
 		if s.parks() {
-			v.namedOf[s.principal()]--
-		}
-		if v.namedOf[s.principal()] == 0 {
-			delete(v.namedOf, s.principal())
+			s.countNamed(-1)
+			s.indexNamesake(-1)
 		}
 	}
 	if m.lastUsed == s {
@@ -375,14 +385,21 @@ func (m *Machine) end(s *session, how ending) {
 	v.sessions.tidy()
 }
 
-func (m *Machine) closeChannels(s *session, how ending) {
-	s.counters().ChannelsClosed += uint64(len(s.channels))
+// closeChannels removes a session's channels. keep is as for release, and those channels stay that keep a delivery.
+func (m *Machine) closeChannels(s *session, how ending, keep bool) {
+	var kept []*channel
 	for _, h := range s.channels {
-		m.release(h, how)
+		m.release(h, how, keep)
+		if h.flight.Len() > 0 {
+			h.Dead = true
+			kept = append(kept, h)
+			continue
+		}
+		s.counters().ChannelsClosed++
 		h.gone = true
 		m.touch(h)
 	}
-	s.channels = nil
+	s.channels = kept
 	s.lastUsed = nil
 }
 

@@ -25,7 +25,7 @@ type client struct {
 // codeClient codes the optional end of a session's row. It writes nothing if those fields are all
 // zero, which keeps the format of version 0.2.0.
 func (s *sessionRow) codeClient(c *rowCoder) {
-	delayed := s.sessionDelays != sessionDelays{} || s.ExcusedLag != 0
+	delayed := s.sessionDelays != sessionDelays{} || s.ExcusedLag != 0 || s.Title != ""
 	forResume := delayed || s.Abandoned || s.Stub != "" || (len(s.Bookmarks) > 0 && s.Bookmarks[0] != bookmark{})
 	afterSlow := s.Draining != entry.PauseNone || forResume
 	later := s.FirstID != 0 || s.Protocol != 0 || s.Slow || afterSlow
@@ -67,6 +67,9 @@ func (s *sessionRow) codeClient(c *rowCoder) {
 	if c.tail(delayed) {
 		s.sessionDelays.code(c)
 		c.u32(&s.ExcusedLag)
+	}
+	if c.tail(s.Title != "") {
+		c.str(&s.Title)
 	}
 }
 

@@ -21,7 +21,7 @@ const (
 	windowAge   = 600_000 // how long an id is kept in addition to the session's expiry, in milliseconds
 )
 
-// digest is the hash of a session's id and a deduplication id.
+// digest is the hash of a session's id and a deduplication id, combined with the message's checksum.
 type digest [digestBytes]byte
 
 type windowRow struct {
@@ -106,7 +106,7 @@ func (d *dedup) note(x digest) {
 // token identifies a publish for deduplication, by a digest or by a publisher and a sequence
 // number. The zero token means no deduplication.
 type token struct {
-	Digest    []byte
+	Digest    []byte // beside a sequence number, the message's checksum of checksumBytes, if it has one
 	Publisher []byte
 	Sequence  uint64
 }
@@ -119,16 +119,32 @@ func (t *token) code(c *rowCoder) {
 
 func (t *token) none() bool { return len(t.Digest) == 0 && t.Sequence == 0 && len(t.Publisher) == 0 }
 
+func (t *token) numbered() bool { return len(t.Digest) != digestBytes }
+
 // tokenOf returns the key by which a publish is deduplicated. It is valid until the next command.
 func (m *Machine) tokenOf(s *session, x *entry.Publish) token {
 	if len(x.DedupID) == 0 {
 		return token{Publisher: x.Publisher, Sequence: x.Sequence}
 	}
+	checksum, numbered := uint64(0), false
+	if m.has(feature.ResendChecksums) {
+		checksum, numbered = x.Checksum()
+	}
+	if numbered {
+		m.hashing = binary.BigEndian.AppendUint32(m.hashing[:0], max(uint32(checksum), 1))
+		return token{Digest: m.hashing, Publisher: x.Publisher, Sequence: x.Sequence}
+	}
 	m.hashing = binary.BigEndian.AppendUint64(m.hashing[:0], cmp.Or(s.FirstID, s.ID))
 	m.hashing = append(m.hashing, x.DedupID...)
 	sum := sha256.Sum256(m.hashing)
 	m.hashing = append(m.hashing[:0], sum[:digestBytes]...)
-	return token{Digest: s.mask(m.hashing)}
+	t := token{Digest: s.mask(m.hashing)}
+	// An id that was recorded without a checksum matches every message, or a resend across an upgrade would be stored again.
+	if checksum != 0 && m.recognise(s, &t) == isNew {
+		half := t.Digest[digestBytes/2:]
+		binary.BigEndian.PutUint64(half, binary.BigEndian.Uint64(half)^checksum)
+	}
+	return t
 }
 
 // mask XORs a session's current id into its hashed deduplication ids, in place, if its vhost has
@@ -151,7 +167,7 @@ const (
 )
 
 func (m *Machine) recognise(s *session, t *token) dedupResult {
-	if len(t.Digest) > 0 {
+	if !t.numbered() {
 		if _, ok := m.dedup.seen[digest(t.Digest)]; ok {
 			return isRepeated
 		}
@@ -161,7 +177,7 @@ func (m *Machine) recognise(s *session, t *token) dedupResult {
 		return isTooOld
 	}
 	if p := s.publisher(t.Publisher); p != nil {
-		return p.recognise(t.Sequence)
+		return p.recognise(t)
 	}
 	return isNew
 }
@@ -170,7 +186,7 @@ func (m *Machine) recognise(s *session, t *token) dedupResult {
 func (m *Machine) remember(s *session, t *token) {
 	switch {
 	case t.none():
-	case len(t.Digest) > 0:
+	case !t.numbered():
 		m.rememberDigest(s, digest(t.Digest))
 	default:
 		m.rememberSequence(s, t)

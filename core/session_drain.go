@@ -61,11 +61,13 @@ func (m *Machine) applyDrain(x *entry.Drain) {
 // countJobs returns the contents of the reply to an entry.Drain. It leaves out the deliveries that the
 // present connection has not received.
 func (m *Machine) countJobs(s *session) (unsettled int, autoAck bool) {
-	unsettled = s.flying - s.noAck
+	unsettled = int(s.flying - s.noAck)
 	for _, h := range s.channels {
 		m.steps += (1 + len(h.consumers)) * stepsVisit
 		if h.Dead {
-			unsettled -= h.flight.Len()
+			if h.Parked || !m.awaitsWriter(s) { // any other has only no-ack deliveries
+				unsettled -= h.flight.Len()
+			}
 			continue
 		}
 		unsettled -= int(h.Owed + h.OwedGets)

@@ -14,18 +14,18 @@ import (
 
 // holdings counts the deliveries and transactions of all channels of a session.
 type holdings struct {
-	flying    int   // deliveries in flight
-	noAck     int   // deliveries in flight that need no settlement
+	flying    int32 // deliveries in flight
+	noAck     int32 // deliveries in flight that need no settlement
 	reserved  int32 // deliveries in flight that a transaction or task will settle
 	pending   int32 // the weight of uncommitted publishes
-	flyingMax int   // constant; at this count deliveries start to pause
+	flyingMax int32 // constant; at this count deliveries start to pause
 }
 
-func (m *Machine) flyingMaxOf(s *session) int {
+func (m *Machine) flyingMaxOf(s *session) int32 {
 	if s.named() {
-		return m.bounds.inFlight
+		return int32(m.bounds.inFlight)
 	}
-	return math.MaxInt
+	return math.MaxInt32
 }
 
 // pressure says how a session's deliveries in flight compare to its limit.

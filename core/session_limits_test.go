@@ -33,7 +33,7 @@ func (x *tenant) wantReady(first, second int) {
 }
 
 func TestDeliveriesToANamedSessionPauseAtItsLimit(t *testing.T) {
-	x := narrowTenant(t, entry.LevelGuards)
+	x := narrowTenant(t, levelGuards)
 	x.do(&entry.Consume{Ref: ref, Queue: nth(0), Tag: "greedy"})
 	x.wantReady(20, 2)
 	x.reached(func(l *core.Limits) *core.Overrun { return &l.InFlight }, 1, "a session of user")
@@ -51,7 +51,7 @@ func TestOnlyNamedSessionsPauseAndOnlyFromTheirLevelOn(t *testing.T) {
 	x := narrowTenant(t, 2)
 	x.do(&entry.Consume{Ref: ref, Queue: nth(0), Tag: "c"})
 	x.wantReady(0, 2)
-	x = narrowTenant(t, entry.LevelGuards)
+	x = narrowTenant(t, levelGuards)
 	x.sessions(1, false, func(r entry.Ref) []entry.Command { return []entry.Command{&entry.Consume{Ref: r, Queue: nth(0)}} })
 	x.wantReady(0, 2)
 }
@@ -82,7 +82,7 @@ func TestTheLimitsOfASessionCoverAllItsChannels(t *testing.T) {
 		if len(x.refusals) > 0 {
 			t.Errorf("level 2 refuses: %q", x.refusals)
 		}
-		x = narrowTenant(t, entry.LevelGuards)
+		x = narrowTenant(t, levelGuards)
 		exceed(x)
 		x.refusedWith(want)
 	}
@@ -90,7 +90,7 @@ func TestTheLimitsOfASessionCoverAllItsChannels(t *testing.T) {
 
 func TestAForgottenIncarnationIsCounted(t *testing.T) {
 	counter := func(l *core.Limits) *core.Overrun { return &l.Incarnations }
-	x := newTenant(t, entry.LevelGuards)
+	x := newTenant(t, levelGuards)
 	attach := func(i int) entry.Command {
 		return &entry.Attach{Vhost: "/", Key: "k", Expiry: 60, Process: fmt.Sprint(i)}
 	}

@@ -77,6 +77,7 @@ type wFlight struct {
 }
 
 type wChannel struct {
+	parked          bool // by its connection's end or failure
 	session         *wSession
 	number          uint16
 	open, failed    bool
@@ -224,7 +225,7 @@ func (w *world) resume(s *wSession, x *entry.Attach) (core.SessionState, int) {
 			s.takeovers = append(s.takeovers, wTakeover{epoch: s.epoch, at: w.now})
 		}
 		w.say("s%d detached from %d.%d", s.id, s.node, s.epoch)
-		w.park(s)
+		w.park(s, false)
 	}
 	if !same && s.process != "" {
 		s.former = append(s.former, s.process)
@@ -271,7 +272,8 @@ func (w *world) consumersOf(h *wChannel) []*wConsumer {
 }
 
 // park is what the loss of a connection does to a named session.
-func (w *world) park(s *wSession) {
+// With keep, the connection has only failed, and the no-ack deliveries stay.
+func (w *world) park(s *wSession, keep bool) {
 	for _, h := range s.channels {
 		h.rollback()
 		h.open = false
@@ -279,13 +281,20 @@ func (w *world) park(s *wSession) {
 		h.confirm = false
 		h.tx = false
 		h.order = nil
-		for tag, f := range h.flight {
-			if f.noAck {
-				delete(h.flight, tag)
-			}
+		h.parked = true
+		if !keep {
+			w.returnNoAck(h)
 		}
 		for _, c := range w.consumersOf(h) {
 			c.claim = true
+		}
+	}
+}
+
+func (w *world) returnNoAck(h *wChannel) {
+	for tag, f := range h.flight {
+		if f.noAck {
+			w.settle(h, tag, entry.Released)
 		}
 	}
 }
@@ -303,12 +312,13 @@ func (w *world) detach(s *wSession, how entry.Outcome) {
 		w.end(s, how)
 		return
 	}
-	w.park(s)
+	w.park(s, false)
 	s.node, s.left = 0, w.now
 }
 
 func (w *world) end(s *wSession, how entry.Outcome) {
 	for _, n := range s.numbers() {
+		w.returnNoAck(s.channels[n])
 		w.release(s.channels[n], how)
 	}
 	for _, name := range slices.Sorted(maps.Keys(w.queues)) {
@@ -322,7 +332,7 @@ func (w *world) end(s *wSession, how entry.Outcome) {
 	delete(w.sessions, s.id)
 }
 
-// release is what closing a channel does.
+// release is what closing a channel does. The channel keeps its no-ack deliveries.
 func (w *world) release(h *wChannel, how entry.Outcome) {
 	h.rollback()
 	var queues []*wQueue
@@ -331,7 +341,9 @@ func (w *world) release(h *wChannel, how entry.Outcome) {
 		queues = append(queues, c.queue)
 	}
 	for _, tag := range h.tags() {
-		w.settle(h, tag, how)
+		if !h.flight[tag].noAck {
+			w.settle(h, tag, how)
+		}
 	}
 	for _, q := range queues {
 		w.autoDelete(q)
@@ -385,7 +397,7 @@ func (w *world) settle(h *wChannel, tag uint64, how entry.Outcome) {
 	f := h.flight[tag]
 	delete(h.flight, tag)
 	q := f.queue
-	if q.gone || f.noAck || how == entry.Accepted {
+	if q.gone || how == entry.Accepted {
 		return
 	}
 	if how == entry.Rejected {
@@ -454,7 +466,7 @@ func (w *world) giveUp(s *wSession) {
 			}
 		}
 		for _, tag := range h.tags() {
-			if f := h.flight[tag]; (!h.open && !h.failed) || (f.owed && !f.gathered && !f.held(h)) {
+			if f := h.flight[tag]; (!h.open && !h.failed && (!f.noAck || h.parked)) || (f.owed && !f.gathered && !f.held(h)) {
 				w.settle(h, tag, entry.Released)
 			}
 		}

@@ -35,7 +35,7 @@ type terms struct {
 	Expiry       uint32   // seconds
 	KeepInFlight bool
 	KeepOnClose  bool
-	Crashed      bool // the session is detached because its node crashed
+	Crashed      bool // the session is detached because its node crashed, or the broker ended its connection
 	Address      string
 	Left         int64 // stamp from which the expiry runs; 0 while attached, and from a promotion to the first leader
 	Adopt        int64 // deadline for adopting the previous connection's consumers and deliveries; 0 for none
@@ -107,6 +107,7 @@ func (m *Machine) agree(s *session, x *entry.Attach) {
 		s.Connection = x.Connection
 		s.countMigrating(1)
 	}
+	s.Title = x.Title
 	s.Expiry = x.Expiry
 	s.KeepInFlight = x.KeepInFlight
 	s.KeepOnClose = x.KeepOnClose

@@ -1,12 +1,12 @@
 package core
 
 import (
-	"math"
 	"slices"
 	"strings"
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A user name alone does not identify the user of a session: a token or a directory may use the
@@ -33,14 +33,6 @@ func (s *sessionRow) principal() string { return principal(s.User, s.Owner) }
 // owner.
 func (m *Machine) OwnedSession(vhost, user, owner, key string) (SessionInfo, bool) {
 	return m.NamedSession(vhost, principal(user, owner), key)
-}
-
-// HeldFrom returns the queues from which a named session has unsettled deliveries, sorted. A node
-// that serves clients uses HeldQueues instead.
-func (m *Machine) HeldFrom(vhost, user, owner, key string) (queues []string) {
-	queues = m.HeldQueues(vhost, user, owner, key, &Place{}, math.MaxInt)
-	slices.Sort(queues)
-	return queues
 }
 
 // HeldQueues lists the queues from which a named session has unsettled deliveries. It visits up to
@@ -87,8 +79,19 @@ func (m *Machine) returnUnreadable(s *session, x *entry.AttachOwned) {
 		names[strings.TrimSuffix(line, "\n")] = true
 		m.steps += stepsVisit
 	}
+	how := closed
+	if m.has(feature.SessionHandOver) {
+		how = revoked
+	}
 	for _, h := range s.channels {
-		m.requeueWhere(h, closed, func(r *ledger.Record) bool {
+		if how == revoked && s.subscriber == nil { // or the refusal of the consumer's return would delete its queue
+			claims := slices.DeleteFunc(slices.Clone(h.consumers), func(c *consumer) bool {
+				return !names[c.queue.Name] || !c.queue.AutoDelete || !m.outlasts(c.queue, how)
+			})
+			m.steps += len(h.consumers) * stepsVisit
+			m.removeConsumers(claims, slices.All(claims))
+		}
+		m.requeueWhere(h, how, func(r *ledger.Record) bool {
 			q := s.vhost.queueByID(r.Queue)
 			return q != nil && names[q.Name]
 		})

@@ -1,6 +1,7 @@
 package core_test
 
 import (
+	"math"
 	"slices"
 	"testing"
 
@@ -63,7 +64,8 @@ func TestAResumeRequeuesDeliveriesFromUnreadableQueues(t *testing.T) {
 			if detached {
 				d.Batch(1, &entry.Detach{Ref: at})
 			}
-			if held := d.Machine.HeldFrom("/", "alice", "o", "k"); !slices.Equal(held, []string{"kept", "lost"}) {
+			held := d.Machine.HeldQueues("/", "alice", "o", "k", &core.Place{}, math.MaxInt)
+			if !slices.Equal(slices.Sorted(slices.Values(held)), []string{"kept", "lost"}) {
 				t.Fatalf("the session holds deliveries from %q", held)
 			}
 			x.Unreadable = "lost\nno such queue\n"

@@ -1,7 +1,9 @@
 package core
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"slices"
 
@@ -9,10 +11,11 @@ import (
 )
 
 // A publisher that numbers its messages is deduplicated in constant space: its highest sequence
-// number, and a bitmap of the last sequenceBits numbers.
+// number, and a bit and a checksum for each of the last sequenceBits numbers.
 
 const (
 	sequenceBits  = 4096
+	checksumBytes = 4
 	publishersMax = 64 // per session
 )
 
@@ -21,6 +24,10 @@ type publisherRow struct {
 	Name    string
 	Highest uint64
 	Bits    []byte // bit i for the sequence in (Highest-sequenceBits, Highest] that is i modulo sequenceBits
+
+	// Checksums has an element for each bit, up to the last that was ever used. It is zero or missing
+	// for a number that was recorded without a checksum.
+	Checksums []byte
 }
 
 type publisher struct {
@@ -37,6 +44,9 @@ func (p *publisherRow) code(c *rowCoder) {
 	c.str(&p.Name)
 	c.u64(&p.Highest)
 	c.bytes(&p.Bits)
+	if c.tail(len(p.Checksums) > 0) {
+		c.bytes(&p.Checksums)
+	}
 }
 
 func (s *session) searchPublisher(name []byte) (int, bool) {
@@ -55,14 +65,27 @@ func (p *publisherRow) bit(sequence uint64) (at int, mask byte) {
 	return int(i / 8), 1 << (i % 8)
 }
 
-func (p *publisherRow) recognise(sequence uint64) dedupResult {
+// checksum returns the element of Checksums for a sequence number, or nil if it is missing.
+func (p *publisherRow) checksum(sequence uint64) []byte {
+	if at := int(sequence%sequenceBits) * checksumBytes; at+checksumBytes <= len(p.Checksums) {
+		return p.Checksums[at : at+checksumBytes]
+	}
+	return nil
+}
+
+func (p *publisherRow) recognise(t *token) dedupResult {
 	switch {
-	case sequence > p.Highest:
+	case t.Sequence > p.Highest:
 		return isNew
-	case p.Highest-sequence >= sequenceBits:
+	case p.Highest-t.Sequence >= sequenceBits:
 		return isTooOld
 	}
-	if at, mask := p.bit(sequence); p.Bits[at]&mask != 0 {
+	if at, mask := p.bit(t.Sequence); p.Bits[at]&mask == 0 {
+		return isNew
+	}
+	// Without both checksums the number alone decides, or a resend across an upgrade would be stored again.
+	known := p.checksum(t.Sequence)
+	if len(t.Digest) == 0 || known == nil || binary.BigEndian.Uint32(known) == 0 || bytes.Equal(known, t.Digest) {
 		return isRepeated
 	}
 	return isNew
@@ -70,7 +93,7 @@ func (p *publisherRow) recognise(sequence uint64) dedupResult {
 
 // record remembers a publisher's new sequence number, so that a repeat is recognized as a
 // duplicate.
-func (p *publisherRow) record(sequence uint64) {
+func (p *publisherRow) record(sequence uint64, checksum []byte) {
 	if sequence > p.Highest {
 		if sequence-p.Highest >= sequenceBits {
 			clear(p.Bits)
@@ -84,6 +107,11 @@ func (p *publisherRow) record(sequence uint64) {
 	}
 	at, mask := p.bit(sequence)
 	p.Bits[at] |= mask
+	if missing := int(sequence%sequenceBits+1)*checksumBytes - len(p.Checksums); missing > 0 && len(checksum) > 0 {
+		p.Checksums = append(p.Checksums, make([]byte, missing)...)
+	}
+	clear(p.checksum(sequence))
+	copy(p.checksum(sequence), checksum)
 }
 
 func (m *Machine) rememberSequence(s *session, t *token) {
@@ -94,8 +122,8 @@ func (m *Machine) rememberSequence(s *session, t *token) {
 		m.dedup.publishers++
 	}
 	p := s.publishers[at]
-	if p.recognise(t.Sequence) == isNew { // earlier publishes of the same commit may have made it too old
-		p.record(t.Sequence)
+	if p.recognise(t) == isNew { // earlier publishes of the same commit may have made it too old
+		p.record(t.Sequence, t.Digest)
 		m.touch(p)
 	}
 }
@@ -103,7 +131,7 @@ func (m *Machine) rememberSequence(s *session, t *token) {
 // checkPublisher refuses one more publisher than a session may have, and a name that is too long.
 func (m *Machine) checkPublisher(s *session, t *token) (Code, string) {
 	switch {
-	case len(t.Digest) > 0 || s.publisher(t.Publisher) != nil:
+	case !t.numbered() || s.publisher(t.Publisher) != nil:
 		return CodeOK, ""
 	case len(t.Publisher) > entry.PublisherBytesMax:
 		return CodePreconditionFailed, fmt.Sprintf("the publisher's name has %d bytes, and the limit is %d: use a shorter name",

@@ -8,7 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
-// A named session's channel is parked when its connection is lost. It drops its transaction, the
+// A named session's channel is parked when its connection is lost. It gives up its transaction, the
 // pieces of an unfinished message and its no-ack deliveries, and keeps its other deliveries,
 // consumers and prefetch. After the next attach the deliveries are owed: they are resent under
 // their old tags, before any new ones, to the consumer that adopts them (session_adopt.go). With
@@ -57,10 +57,11 @@ func (a *again) code(c *rowCoder) {
 	}
 }
 
-func (m *Machine) parkAll(s *session) {
+// parkAll parks a session's channels. keep is as for release.
+func (m *Machine) parkAll(s *session, keep bool) {
 	kept := s.channels[:0]
 	for _, h := range s.channels {
-		m.park(h)
+		m.park(h, keep)
 		if h.empty() {
 			h.gone = true
 			continue
@@ -94,18 +95,24 @@ func (h *channel) empty() bool {
 }
 
 // park suspends a channel until its client resumes the session.
-func (m *Machine) park(h *channel) {
+func (m *Machine) park(h *channel, keep bool) {
 	m.reportChannelClosed(h)
 	m.rollback(h)
 	m.dropParts(h)
-	for tag := h.flight.Next(1); tag != 0; tag = h.flight.Next(tag + 1) {
-		if h.flight.Get(tag).Flags&flagNoAck != 0 {
+	m.passOnUnsent(h)
+	for tag := h.flight.Next(1); tag != 0 && !keep; tag = h.flight.Next(tag + 1) {
+		switch {
+		case h.flight.Get(tag).Flags&flagNoAck == 0:
+		case m.mayRepeatNoAck(h.session):
+			m.undoDelivery(h, tag, flagRedelivered)
+		default:
 			m.drop(h, tag)
 		}
 	}
 	for _, c := range h.consumers {
 		c.queue.leave(c)
 		c.Claim = true
+		m.reviewFitting(c.queue)
 		m.setStretched(c.queue, false)
 		m.touch(c)
 	}
@@ -140,7 +147,7 @@ func (m *Machine) resume(s *session, x *entry.AttachOwned) {
 		}
 		m.tellTaken(s)
 		m.startWill(s)
-		m.parkAll(s)
+		m.parkAll(s, s.subscriber != nil && m.awaitsWriter(s))
 		m.counts.TakenOver++
 	} else {
 		m.counts.Resumed++
@@ -189,7 +196,7 @@ func (m *Machine) reclaim(h *channel, keep bool, failed blame) {
 	h.restartRuns(m.header.Stamp)
 	var later settlementList
 	for tag := h.flight.Next(1); tag != 0; tag = h.flight.Next(tag + 1) {
-		if m.reclaimOne(h, tag, keep, failed) {
+		if !h.keeps(tag, true) && m.reclaimOne(h, tag, keep, failed) { // a no-ack delivery is never owed
 			later.requeue(h, tag)
 		} else {
 			later.skip(m)

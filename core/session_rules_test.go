@@ -17,7 +17,8 @@ func (w *world) open(s *wSession, n uint16) *wChannel {
 		h = &wChannel{session: s, number: n, flight: map[uint64]*wFlight{}, sent: map[uint64]uint64{}}
 		s.channels[n] = h
 	}
-	h.open, h.failed = true, false
+	w.returnNoAck(h)
+	h.open, h.failed, h.parked = true, false, false
 	return h
 }
 
@@ -39,7 +40,7 @@ func (w *world) failAll(h *wChannel) {
 	w.owe(h).refused++
 	s.failed = true
 	if s.key != "" {
-		w.park(s)
+		w.park(s, true)
 		return
 	}
 	for _, n := range s.numbers() {

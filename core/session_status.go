@@ -56,7 +56,7 @@ func (m *Machine) applySessionStatus(x *entry.SessionStatus) {
 	if s == nil || s.Failed || (x.Channel != 0 && m.channelOf(&x.Ref) == nil) {
 		return
 	}
-	m.steps += (len(s.channels) + min(s.flying, statusTagsMax+s.noAck)) * stepsVisit
+	m.steps += (len(s.channels) + int(min(s.flying, statusTagsMax+s.noAck))) * stepsVisit
 	if e := m.emit(s, EffectStatus, x.Channel); e != nil {
 		e.Command = entry.KindSessionStatus
 		e.Status = s.status()
@@ -68,7 +68,7 @@ func (s *session) status() *SessionStatus {
 		State:        s.State,
 		Expiry:       s.Expiry,
 		KeepInFlight: s.KeepInFlight,
-		InFlight:     s.flying - s.noAck,
+		InFlight:     int(s.flying - s.noAck),
 		Released:     int(s.Released),
 	}
 	listed := 0

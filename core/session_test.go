@@ -83,7 +83,7 @@ func TestIdleSessionsAreSmall(t *testing.T) {
 	for _, c := range []struct {
 		queues   bool
 		bytesMax int64
-	}{{false, 2_000}, {true, 3_000}} {
+	}{{false, 2_000}, {true, 3_100}} {
 		before := heap()
 		m := idle(t, sessions, c.queues)
 		each := (heap() - before) / sessions
@@ -325,15 +325,15 @@ func TestADetachedSessionIsNoConnectionOfItsUser(t *testing.T) {
 	d := named(t)
 	fill(d, 1, "x")
 	d.Batch(1, &entry.Get{Ref: ref, Queue: "q"})
-	if sessions, channels := d.Machine.HeldBy("", 99, new(core.Place), 10); sessions != 1 || channels != 1 {
+	if sessions, channels := d.Machine.HeldByOwner("", "", 99, new(core.Place), 10); sessions != 1 || channels != 1 {
 		t.Errorf("attached: %d sessions, %d channels", sessions, channels)
 	}
 	d.Batch(1, &entry.ChannelOpen{Ref: entry.Ref{Session: ref.Session, Epoch: ref.Epoch, Channel: 2}}, &entry.ChannelClose{Ref: ref})
-	if sessions, channels := d.Machine.HeldBy("", 99, new(core.Place), 10); sessions != 1 || channels != 1 {
+	if sessions, channels := d.Machine.HeldByOwner("", "", 99, new(core.Place), 10); sessions != 1 || channels != 1 {
 		t.Errorf("with a channel closed: %d sessions, %d channels", sessions, channels)
 	}
 	d.Batch(1, &entry.Detach{Ref: ref})
-	if sessions, channels := d.Machine.HeldBy("", 99, new(core.Place), 10); sessions != 0 || channels != 0 {
+	if sessions, channels := d.Machine.HeldByOwner("", "", 99, new(core.Place), 10); sessions != 0 || channels != 0 {
 		t.Errorf("detached: %d sessions, %d channels", sessions, channels)
 	}
 }

@@ -201,11 +201,15 @@ func (m *Machine) drop(h *channel, tag uint64) {
 	m.dispose(h.session.vhost, q, &r.Ref)
 }
 
-// giveBack requeues a delivery, usually at its original position. It drops a no-ack delivery, and one
-// whose queue was deleted. It dead-letters one that no other client may get.
+// giveBack requeues a delivery, usually at its original position. It drops a no-ack delivery that must not
+// be repeated, and one whose queue was deleted. It dead-letters one that no other client may get.
 func (m *Machine) giveBack(h *channel, tag uint64, outcome entry.Outcome) {
 	if h.session.subscriber != nil && h.staysWithClient(tag) {
 		m.discard(h, tag, entry.Declined, "not given to another client, because it was sent at QoS 2")
+		return
+	}
+	if h.session.noAck > 0 && h.flight.Get(tag).Flags&flagNoAck != 0 && m.mayRepeatNoAck(h.session) {
+		m.undoDelivery(h, tag, flagRedelivered)
 		return
 	}
 	r, q := m.takeFlight(h, tag)
@@ -295,6 +299,11 @@ func (m *Machine) applyRecover(x *entry.Recover) {
 // consumer's limit of unwritten deliveries, and no-ack deliveries are settled.
 func (m *Machine) applyWritten(x *entry.Written) {
 	if h := m.channelOf(&x.Ref); h != nil {
+		m.noteWritten(h, min(x.Tag, h.LastTag))
+	} else if h := m.endedChannel(&x.Ref); h != nil {
+		m.noteWritten(h, min(x.Tag, h.LastTag))
+		m.forgetIfWritten(h)
+	} else if h := m.overtakenChannel(&x.Ref); h != nil {
 		m.noteWritten(h, min(x.Tag, h.LastTag))
 	}
 }

@@ -117,9 +117,6 @@ func (q *inquest) findVictims() {
 // queue in another way.
 func (q *inquest) outcomes(old *core.Copy, look *core.QueueLook) (reasons []string, other bool) {
 	if old.Place == core.CopyUnwritten {
-		if _, returned := q.cmds[0].(*entry.Unreadable); !returned {
-			return nil, true
-		}
 		other = true
 	}
 	if _, purge := q.cmds[0].(*entry.QueuePurge); old.Died != 0 {
@@ -180,6 +177,7 @@ func (q *inquest) die(old *core.Annotations, look *core.QueueLook, reason string
 		for _, d := range old.Deaths {
 			if d.Queue == death.Queue && d.Reason == reason {
 				d.Count++
+				d.Redriven = false
 				death = d
 				continue
 			}
@@ -200,7 +198,7 @@ func (q *inquest) leads(vhost uint32, x *core.Annotations, keys []string, header
 	return slices.DeleteFunc(routes, func(id uint32) bool {
 		name := q.looks[[2]uint32{vhost, id}].Name
 		for _, d := range x.Deaths {
-			if d.Reason == "rejected" {
+			if d.Reason == "rejected" || d.Redriven {
 				return false
 			}
 			if d.Queue == name {
@@ -228,6 +226,10 @@ func (q *inquest) explain(at core.MessageOf) {
 	}
 	if len(q.victims[loc]) == 0 && !q.publishedNow(loc) { // it came from a delay or a commit
 		q.seen.unknown++
+		return
+	}
+	if slices.ContainsFunc(q.victims[loc], func(v *victim) bool { return v.died != 0 && !v.look.DeadLetters }) {
+		q.seen.unknown++ // it has waited since a time when its queue had a dead-letter exchange
 		return
 	}
 	keys, ok, all := q.inPassing(at, &letter, loc)

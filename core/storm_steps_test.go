@@ -65,6 +65,8 @@ func (x *storm) leave() {
 	s := pick(x, all...)
 	ref := entry.Ref{Session: s.ID, Epoch: s.Epoch}
 	switch n := x.one(8); {
+	case n == 0 && x.coin(2):
+		x.control(&entry.SessionHandOver{Session: s.ID, Text: "revoked", User: pick(x, "", "u", "v")})
 	case n == 0:
 		x.control(&entry.SessionClose{Session: s.ID, Text: "closed"})
 	case n == 1 && s.Epoch > 1:
@@ -77,6 +79,9 @@ func (x *storm) leave() {
 		x.entry(s.Node, &entry.SessionStatus{Ref: ref}, &entry.Drain{Ref: ref, Pause: entry.DrainPause(s.ID % 4)})
 		x.entry(s.Node, &entry.Waiting{Ref: ref, On: x.d.Index%3 != 0})
 	default:
+		if s.ID%3 == 0 {
+			x.entry(s.Node, &entry.Revoked{Ref: entry.Ref{Session: s.ID, Epoch: s.Epoch, Channel: uint16(x.d.Index % 3)}})
+		}
 		if s.ID%2 == 0 {
 			x.entry(s.Node, &entry.Unreadable{Ref: ref, End: s.ID%4 == 0})
 		}
@@ -359,7 +364,7 @@ func (x *storm) declareQueue(ref entry.Ref) entry.Command {
 	}
 	d.Arguments = x.fields(1, fields...)
 	if !x.coin(20) {
-		d.Arguments, _ = core.SplitArgumentsAt(entry.LevelReports, d.Arguments)
+		d.Arguments, _ = core.SplitArgumentsAt(levelReports, d.Arguments)
 	}
 	return d
 }
@@ -427,8 +432,11 @@ func (x *storm) command(ref entry.Ref, look *core.ChannelLook) []entry.Command {
 		return []entry.Command{&entry.Cancel{Ref: ref, Tag: pick(x, look.Consumers...)}}
 	case n < 44:
 		return []entry.Command{&entry.Get{Ref: ref, Queue: x.queue(), NoAck: x.coin(4)}}
-	case n < 47:
+	case n < 46:
 		return []entry.Command{&entry.Written{Ref: ref, Tag: x.anyTag(look)}}
+	case n < 47:
+		last := &entry.Unsent{Ref: ref, Written: x.anyTag(look)}
+		return []entry.Command{&entry.ChannelClose{Ref: ref, Reply: true}, last, &entry.ChannelOpen{Ref: ref}}
 	case n < 49:
 		return []entry.Command{&entry.Qos{Ref: ref, Prefetch: pick(x, uint32(0), 1, 2, 5), Global: x.coin(3)}}
 	case n < 50:

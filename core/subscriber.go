@@ -41,6 +41,8 @@ type topics struct {
 	// Invariant: each list is sorted by compareFilters, and is not empty.
 	filters    map[subscribedBinding][]filterUse
 	oddFilters int
+
+	sizeLimits int // subscriptions that have a size limit
 }
 
 // indexSubscriber makes a new or loaded session a subscriber session, if its key says so.

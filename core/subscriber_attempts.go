@@ -20,7 +20,7 @@ type attemptsRow struct {
 	Begun []entry.Attempt
 
 	// Unsent and UnsentFrom are from the final report of the connection with Epoch. They are valid
-	// only for the next connection, which can send these deliveries.
+	// only for the next connection, which can send these deliveries. See also passOnUnsent.
 	Epoch      uint64
 	Unsent     []uint64
 	UnsentFrom uint64
@@ -76,7 +76,7 @@ func (m *Machine) applySubscriberSent(x *entry.SubscriberSent) {
 	k.Epoch = x.Epoch
 	k.Unsent = slices.Sorted(slices.Values(x.Unsent))
 	k.UnsentFrom = x.UnsentFrom
-	if overtaken && !h.Dead && h.flight.Len() > 0 {
+	if overtaken && !h.Dead && (h.flight.Len() > 0 || m.has(feature.UnsentDeliveriesReturn)) {
 		m.replyWithState(h, x.Kind())
 	}
 }
@@ -92,6 +92,20 @@ func (m *Machine) recordAttempts(h *channel, row *attemptsRow, attempts []entry.
 	}
 }
 
+// passOnUnsent keeps the last report valid if a connection ends before it has resumed a consumer. Otherwise its successor
+// would take the unsent deliveries for repeats, and drop those at QoS 0.
+func (m *Machine) passOnUnsent(h *channel) {
+	s := h.session
+	if s.subscriber == nil || h.Number != entry.ChannelReliable || !m.has(feature.UnsentDeliveriesReturn) {
+		return
+	}
+	k := s.subscriber.handshakes
+	idle := !s.Failed && len(h.consumers) > 0 && !slices.ContainsFunc(h.consumers, func(c *consumer) bool { return !c.Claim })
+	if idle && k != nil && k.Epoch != 0 && k.Epoch+1 == s.Epoch {
+		m.changeHandshakes(s).Epoch = s.Epoch
+	}
+}
+
 // describeAttempts tells a new connection which of the channel's deliveries were sent.
 func (h *channel) describeAttempts(x *SubscriberState) {
 	s := h.session
@@ -99,7 +113,8 @@ func (h *channel) describeAttempts(x *SubscriberState) {
 	x.Begun = slices.DeleteFunc(slices.Clone(h.begun()), func(a entry.Attempt) bool { return !h.unsettled(a.Tag) })
 	k := s.subscriber.handshakes
 	if k == nil || k.Epoch == 0 || k.Epoch+1 != s.Epoch {
-		x.ReportPending = s.State == StateTakenOver && h.flight.Len() > 0
+		inFlight := h.flight.Len() > 0 || (s.noAck > 0 && s.vhost.has(feature.UnsentDeliveriesReturn))
+		x.ReportPending = s.State == StateTakenOver && inFlight
 		return
 	}
 	for tag := h.flight.Next(1); tag != 0; tag = h.flight.Next(tag + 1) {

@@ -45,10 +45,15 @@ func TestOnlyTheNextConnectionLearnsWhichDeliveriesAreUnsent(t *testing.T) {
 	d := withThreeDeliveries(t)
 	d.Batch(1, finalReport, publishTo("amq.topic", "t", nil), &entry.Detach{Ref: device(0)})
 	d.Restart()
-	for _, want := range []string{"1 begun, unsent [3 4], pending false", "1 begun, unsent [], pending true"} {
-		if got := resumeDevice(t, d); got != want {
+	for range 2 { // a connection that has resumed no consumer has sent nothing
+		if got, want := resumeDevice(t, d), "1 begun, unsent [3 4], pending false"; got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
+	}
+	third := entry.Ref{Session: device(0).Session, Epoch: device(0).Epoch + 2, Channel: entry.ChannelReliable}
+	d.Batch(1, &entry.Consume{Ref: third, Queue: deviceQueue(0, false), Tag: deviceQueue(0, false)})
+	if got, want := resumeDevice(t, d), "1 begun, unsent [], pending true"; got != want {
+		t.Errorf("after a connection without a report: got %s, want %s", got, want)
 	}
 	if got := attemptsIn(t, d.Batch(1, finalReport)); got != "no reply" {
 		t.Errorf("after the report of an older connection: %s", got)

@@ -22,5 +22,5 @@ func (m *Machine) applyRetainedDelete(cmd *entry.RetainedDelete) {
 			deleted++
 		}
 	}
-	m.replyNamed(h, cmd.Kind(), false, "", deleted, 0)
+	m.replyRepaired(h, cmd.Kind(), "", deleted, 0)
 }

@@ -121,6 +121,9 @@ func (x *storm) subscriberCommands(ref entry.Ref, client string, look *core.Chan
 	}
 	if x.coin(4) {
 		sub = entry.Subscription{Name: "$share/g/" + filter, Exchange: sub.Exchange, Queue: "q shared " + key, Key: key, Shared: true}
+		if x.coin(2) {
+			sub.SetSizeLimit(uint64(x.one(300)))
+		}
 	}
 	if found, _ := x.d.Machine.Retained(core.RetainedSearch{Vhost: "/", Exchange: "amq.topic"}, 9); len(found.Messages) > 0 && x.coin(20) {
 		deletion := deletionOf(pick(x, found.Messages...))

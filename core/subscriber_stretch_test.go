@@ -62,6 +62,26 @@ func TestABestEffortSubscriberThatKeepsUpGetsAWholeBurst(t *testing.T) {
 	}
 }
 
+func TestATakeoverReturnsTheBestEffortDeliveriesThatAreKnownToBeUnsent(t *testing.T) {
+	for reported, want := range map[bool]int{true: 3, false: 0} {
+		d := burstDriver(t)
+		d.Batch(1, burst(5)...)
+		former, next := device(0), device(0)
+		former.Channel = entry.ChannelBestEffort
+		next.Channel = entry.ChannelBestEffort
+		next.Epoch++
+		d.Batch(1, attachSubscriber("a"), &entry.SubscriberOpen{Ref: next})
+		d.Restart()
+		if reported {
+			d.Batch(1, &entry.Written{Ref: former, Tag: 2}, &entry.Unsent{Ref: former})
+		}
+		effects := d.Batch(1, &entry.Consume{Ref: next, Queue: burstQueue, Tag: burstQueue, NoAck: true}, &entry.Unsent{Ref: former})
+		if got := len(only(effects, core.EffectDelivered)); got != want {
+			t.Errorf("with a report %v, the new connection gets %d messages, want %d", reported, got, want)
+		}
+	}
+}
+
 func TestABestEffortSubscriberThatIsSlowOrAwayKeepsItsLimitAndSlowsNobody(t *testing.T) {
 	for name, cmd := range map[string]entry.Command{
 		"slow": &entry.SubscriberSlow{Ref: device(0), Slow: true},

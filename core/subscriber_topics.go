@@ -107,6 +107,9 @@ func (v *vhost) indexFilter(x *entry.Subscription, n int) {
 	if !filter.IsPlain() {
 		v.oddFilters += n
 	}
+	if _, limited := x.SizeLimit(); limited {
+		v.sizeLimits += n
+	}
 	id := subscribedBinding{x.Exchange, x.Queue, x.Key}
 	uses := v.filters[id]
 	at, known := slices.BinarySearchFunc(uses, filter, compareFilters)

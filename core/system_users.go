@@ -38,6 +38,7 @@ type userRow struct {
 	Name, Hash, Algorithm, Tags string
 	MaxConnections, MaxChannels uint32 // the limit plus one; 0 for no limit
 	Created                     uint64 // access version at its creation; distinguishes a re-created user
+	Revised                     uint64 // access version at the last change of Hash or Tags; 0 before feature.UserRevisions
 }
 
 type user struct {
@@ -54,6 +55,9 @@ func (u *userRow) code(c *rowCoder) {
 	c.u32(&u.MaxConnections)
 	c.u32(&u.MaxChannels)
 	c.u64(&u.Created)
+	if c.tail(u.Revised != 0) {
+		c.u64(&u.Revised)
+	}
 }
 
 type permissionRow struct{ User, Vhost, Configure, Write, Read string }
@@ -161,6 +165,7 @@ type UserInfo struct {
 	Tags                        []string
 	MaxConnections, MaxChannels int    // -1 for no limit
 	Created                     uint64 // distinguishes this user from an earlier one of the same name
+	Revised                     uint64 // rises whenever the password or the tags change; 0 if not recorded
 }
 
 // PermissionInfo says what a user may do in a vhost: patterns over names.
@@ -178,7 +183,7 @@ func (m *Machine) Users() []UserInfo {
 	list := make([]UserInfo, 0, len(m.access.users))
 	for _, u := range m.access.users {
 		list = append(list, UserInfo{Name: u.Name, Hash: u.Hash, Algorithm: u.Algorithm, Tags: splitTags(u.Tags),
-			MaxConnections: int(u.MaxConnections) - 1, MaxChannels: int(u.MaxChannels) - 1, Created: u.Created})
+			MaxConnections: int(u.MaxConnections) - 1, MaxChannels: int(u.MaxChannels) - 1, Created: u.Created, Revised: u.Revised})
 	}
 	return list
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // applyAccess applies a command about users or permissions, and returns false for any other.
@@ -70,6 +71,9 @@ func (m *Machine) applyUserPut(x *entry.UserPut) {
 		m.access.users = slices.Insert(m.access.users, at, u)
 	}
 	u := m.access.users[at]
+	if (!ok || u.Tags != x.Tags || (!x.KeepHash && u.Hash != x.Hash)) && m.has(feature.UserRevisions) {
+		u.Revised = version
+	}
 	u.Tags = x.Tags
 	if !x.KeepHash {
 		u.Hash = x.Hash

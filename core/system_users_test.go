@@ -33,7 +33,7 @@ func filled(t *testing.T) *coretest.Driver {
 func TestUsersAndPermissionsAreListedInOrder(t *testing.T) {
 	m := filled(t).Machine
 	zoe := core.UserInfo{Name: "zoe", Hash: "h", Algorithm: "a", Tags: []string{"administrator", "management"},
-		MaxConnections: 2, MaxChannels: -1, Created: 1}
+		MaxConnections: 2, MaxChannels: -1, Created: 1, Revised: 1}
 	if got := m.Users(); len(got) != 2 || got[0].Name != "a" || !reflect.DeepEqual(got[1], zoe) {
 		t.Errorf("users %+v", got)
 	}

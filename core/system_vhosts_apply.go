@@ -16,6 +16,8 @@ func (m *Machine) applyVhosts(cmd entry.Command) bool {
 		m.applyVhostPut(&x.VhostPut, x.Fragments)
 	case *entry.RestorePut:
 		m.applyRestorePut(x)
+	case *entry.RestoreReplace:
+		m.applyRestoreReplace(x)
 	case *entry.VhostBury:
 		m.applyVhostTombstone(x)
 	case *entry.VhostFound:
@@ -86,8 +88,7 @@ func (m *Machine) applyVhostPut(x *entry.VhostPut, fragments entry.Fragments) {
 }
 
 func (m *Machine) applyVhostTombstone(x *entry.VhostBury) {
-	s := &m.vhostRegistry
-	r := s.byID[x.ID]
+	r := m.vhostRegistry.byID[x.ID]
 	if r == nil || r.Buried != 0 {
 		m.answerAccess(entry.KindVhostBury, x.Request, CodeNotFound, "no vhost with id '"+x.ID+"'")
 		return
@@ -97,6 +98,14 @@ func (m *Machine) applyVhostTombstone(x *entry.VhostBury) {
 			"Refusing to delete virtual host '"+r.Name+"' because it is protected from deletion")
 		return
 	}
+	m.leaveTombstone(r)
+	m.withdrawPermissions(r.Name)
+	m.answerAccess(entry.KindVhostBury, x.Request, CodeOK, "")
+}
+
+// leaveTombstone turns a registered vhost into its tombstone, and frees its name.
+func (m *Machine) leaveTombstone(r *registered) {
+	s := &m.vhostRegistry
 	r.Buried = m.changedVhosts()
 	r.Description = ""
 	r.Tags = ""
@@ -109,12 +118,15 @@ func (m *Machine) applyVhostTombstone(x *entry.VhostBury) {
 	if s.tombstones > m.bounds.tombstones {
 		m.forgetTombstone(s.oldestTombstone())
 	}
-	a := &m.access
-	a.permissions = withdraw(m, a.permissions, func(p *permission) bool { return p.Vhost == r.Name })
-	a.topicPermissions = withdraw(m, a.topicPermissions, func(p *topicPermission) bool { return p.Vhost == r.Name })
 	m.parameters = withdraw(m, m.parameters, func(p *parameter) bool { return p.Vhost == r.ID })
+}
+
+// withdrawPermissions removes all permissions in the vhost of a name.
+func (m *Machine) withdrawPermissions(vhost string) {
+	a := &m.access
+	a.permissions = withdraw(m, a.permissions, func(p *permission) bool { return p.Vhost == vhost })
+	a.topicPermissions = withdraw(m, a.topicPermissions, func(p *topicPermission) bool { return p.Vhost == vhost })
 	m.changedAccess()
-	m.answerAccess(entry.KindVhostBury, x.Request, CodeOK, "")
 }
 
 func (m *Machine) forgetTombstone(r *registered) {

@@ -75,7 +75,7 @@ func (m *Machine) visitSessions(v *vhost, t *task) (done bool) {
 // needsOwnSlice reports whether a session is too large for the remaining work budget. Detaching a
 // named session cannot be split over entries.
 func (m *Machine) needsOwnSlice(s *session) bool {
-	return s.named() && s.flying > m.batchItems() && m.steps >= m.budget.slice/4 && m.has(feature.WorkBudget)
+	return s.named() && s.inFlight() > m.batchItems() && m.steps >= m.budget.slice/4 && m.has(feature.WorkBudget)
 }
 
 func (m *Machine) visitSession(s *session, t *task) {

@@ -26,7 +26,7 @@ func (m *Machine) closeChannel(h *channel) {
 		m.stopChannel(h)
 		return
 	}
-	m.forget(h)
+	m.forget(h, m.awaitsWriter(h.session) && !h.Parked)
 }
 
 // failChannel rolls back a channel's transaction, removes its consumers and requeues its
@@ -37,7 +37,7 @@ func (m *Machine) failChannel(h *channel, how ending) {
 		m.stopChannel(h)
 		return
 	}
-	m.release(h, how)
+	m.release(h, how, m.awaitsWriter(h.session))
 	h.Dead = true
 }
 
@@ -63,7 +63,7 @@ func (m *Machine) failAnonymous(s *session) {
 		m.addTask(s.vhost, task{Kind: taskFailSession, Subject: s.ID}, nil)
 		return
 	}
-	m.closeChannels(s, closed)
+	m.closeChannels(s, closed, m.awaitsWriter(s))
 }
 
 // endSession removes a session with its channels and exclusive queues. If that exceeds the work
@@ -90,11 +90,11 @@ func (m *Machine) resumeSessionTask(s *session, t *task) (done bool) {
 	case taskGiveUp:
 		return !s.attached() || m.giveUpSlice(s, t)
 	case taskFailSession:
-		if done = m.emptyChannels(s, t.Ending); done {
-			m.closeChannels(s, t.Ending)
+		if done = m.emptyChannels(s, t.Ending, m.awaitsWriter(s)); done {
+			m.closeChannels(s, t.Ending, m.awaitsWriter(s))
 		}
 	case taskEndSession:
-		if done = m.emptyChannels(s, t.Ending) && m.releaseQueues(s, t); done {
+		if done = m.emptyChannels(s, t.Ending, false) && m.releaseQueues(s, t); done {
 			m.end(s, t.Ending)
 		}
 	default:
@@ -105,22 +105,22 @@ func (m *Machine) resumeSessionTask(s *session, t *task) (done bool) {
 }
 
 func (m *Machine) resumeChannelTask(h *channel, t *task) (done bool) {
-	switch {
+	switch keep := m.awaitsWriter(h.session) && !h.Parked; {
 	case t.Kind == taskFindLate:
 		return h.Dead || m.findLate(h, t)
-	case !m.emptyChannel(h, t.Ending):
+	case !m.emptyChannel(h, t.Ending, keep):
 		return false
 	case t.Kind == taskCloseChannel:
-		m.forget(h)
+		m.forget(h, keep)
 	default:
-		m.release(h, t.Ending)
+		m.release(h, t.Ending, keep)
 	}
 	return true
 }
 
-func (m *Machine) emptyChannels(s *session, how ending) (done bool) {
+func (m *Machine) emptyChannels(s *session, how ending, keep bool) (done bool) {
 	for _, h := range s.channels {
-		if h.teardownSteps() > 0 && (m.sliceSpent() || !m.emptyChannel(h, how)) {
+		if (len(h.Pending) > 0 || !h.emptied(keep)) && (m.sliceSpent() || !m.emptyChannel(h, how, keep)) {
 			return false
 		}
 	}
@@ -129,20 +129,22 @@ func (m *Machine) emptyChannels(s *session, how ending) (done bool) {
 
 // emptyChannel rolls back a channel's transaction, requeues its deliveries, oldest first, and
 // removes its consumers. It stops when the work budget is spent, and reports whether nothing is
-// left.
-func (m *Machine) emptyChannel(h *channel, how ending) (done bool) {
+// left. keep is as for release.
+func (m *Machine) emptyChannel(h *channel, how ending, keep bool) (done bool) {
 	if !h.Dead || len(h.Pending)+len(h.Settled) > 0 {
 		m.stopChannel(h)
 		m.rollback(h)
 	}
-	return m.requeueAndCancel(h, how)
+	return m.requeueAndCancel(h, how, keep)
 }
 
 // requeueAndCancel is emptyChannel without the transaction.
-func (m *Machine) requeueAndCancel(h *channel, how ending) (done bool) {
+func (m *Machine) requeueAndCancel(h *channel, how ending, keep bool) (done bool) {
 	m.cause = causes[how]
 	for tag := h.flight.Next(1); tag != 0 && !m.sliceSpent(); tag = h.flight.Next(tag + 1) {
-		m.giveBack(h, tag, m.outcome(how))
+		if !h.keeps(tag, keep) { // a kept delivery is not charged, or no slice might get past them
+			m.giveBack(h, tag, m.outcome(how))
+		}
 	}
 	m.cause = ""
 	for len(h.consumers) > 0 && !m.sliceSpent() {
@@ -150,7 +152,17 @@ func (m *Machine) requeueAndCancel(h *channel, how ending) (done bool) {
 		m.removeConsumers(newest, slices.Backward(newest))
 		m.deleteLeft(newest, how)
 	}
-	return h.flight.Len()+len(h.consumers) == 0
+	return h.emptied(keep)
+}
+
+// emptied reports whether an ending channel has no consumer, and only the deliveries that it keeps.
+func (h *channel) emptied(keep bool) bool {
+	for tag := h.flight.Next(1); tag != 0; tag = h.flight.Next(tag + 1) {
+		if !h.keeps(tag, keep) {
+			return false
+		}
+	}
+	return len(h.consumers) == 0
 }
 
 // batchItems is the number of objects that a teardown may remove without checking its work budget.

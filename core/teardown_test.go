@@ -135,7 +135,7 @@ func TestAWaitingConsumerGetsNothingUntilAllDeliveriesHaveReturned(t *testing.T)
 }
 
 func TestATeardownIsSlicedOnlyFromItsLevelOn(t *testing.T) {
-	for level, want := range map[uint8]int{2: 20_000, entry.LevelGuards: 0} {
+	for level, want := range map[uint8]int{2: 20_000, levelGuards: 0} {
 		x := newTenant(t, level)
 		x.queues(1, nil)
 		inFlight(x, 20_000)

@@ -28,6 +28,7 @@ type queueSlack struct {
 	Shortest        uint64 // the queue's lowest length since its slack last grew
 	AwaitsUntil     int64  // in service time; see awaitConsumers
 	Overstay        uint64 // see noteOverstay
+	Restored        restoredBacklog
 }
 
 func (s *queueSlack) code(c *rowCoder) {
@@ -37,8 +38,17 @@ func (s *queueSlack) code(c *rowCoder) {
 	c.u64(&s.LastLate)
 	c.u64(&s.Shortest)
 	c.i64(&s.AwaitsUntil)
-	if c.tail(s.Overstay != 0) {
+	restored := s.Restored != restoredBacklog{}
+	if c.tail(s.Overstay != 0 || restored) {
 		c.u64(&s.Overstay)
+	}
+	if c.tail(restored) {
+		c.u64(&s.Restored.Last)
+		c.u64(&s.Restored.Messages)
+		c.u64(&s.Restored.Bytes)
+	}
+	if c.tail(s.Restored.Bound) {
+		c.boolean(&s.Restored.Bound)
 	}
 }
 
@@ -188,8 +198,8 @@ func (m *Machine) shrinkSlack(q *queue) {
 }
 
 func (q *queue) dropSlack() {
-	if q.Slack != nil {
-		*q.Slack = queueSlack{LastLate: q.Slack.LastLate, AwaitsUntil: q.Slack.AwaitsUntil, Overstay: q.Slack.Overstay}
+	if s := q.Slack; s != nil {
+		*s = queueSlack{LastLate: s.LastLate, AwaitsUntil: s.AwaitsUntil, Overstay: s.Overstay, Restored: s.Restored}
 	}
 }
 

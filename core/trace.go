@@ -72,7 +72,7 @@ const (
 // causes maps the way a channel or session ends to the traced cause of its requeues.
 var causes = [...]Trouble{
 	closed: "", late: TroubleLate, lost: TroubleConnection, crashed: TroubleNode, relocated: TroubleConnection, drained: TroubleConnection,
-	hindered: TroubleLate,
+	hindered: TroubleLate, revoked: TroubleConnection,
 }
 
 // stepsMax limits the trace steps in one Effects, because one command may settle a hundred thousand

@@ -310,6 +310,13 @@ func (m *Machine) applyTxCommit(x *entry.TxCommit) {
 		m.dropTransaction(h)
 		return
 	}
+	if h.session.vhost.rejecting > 0 && m.has(feature.RefusedCommits) {
+		if text := m.obstacle(h, false); text != "" {
+			m.noteUndelivered(h.session)
+			m.refuse(h, entry.KindTxCommit, CodePreconditionFailed, text)
+			return
+		}
+	}
 	h.commitVoid()
 	m.commit(h)
 	m.reply(h, entry.KindTxCommit, false)

@@ -17,7 +17,7 @@ func (m *Machine) applyDischarge(x *entry.Discharge) {
 		text = voidCommitText
 	}
 	if text == "" {
-		text = m.obstacle(h)
+		text = m.obstacle(h, true)
 	}
 	if text != "" {
 		m.refuse(h, entry.KindDischarge, CodePreconditionFailed, text)
@@ -82,12 +82,14 @@ func (m *Machine) settles(of *session, b []byte) (list []settledOn, text string)
 	return list, ""
 }
 
-// obstacle returns why a commit would lose one of the transaction's messages, or "".
-func (m *Machine) obstacle(h *channel) string {
+// obstacle returns why a commit would lose one of the transaction's messages, or "". With needsRoutes,
+// an unroutable mandatory message counts as lost.
+func (m *Machine) obstacle(h *channel, needsRoutes bool) string {
 	if m.tooOld(h) {
 		return tooOldText
 	}
-	v, added := h.session.vhost, map[uint64]uint64{}
+	v := h.session.vhost
+	added := map[uint64]struct{ messages, bytes uint64 }{}
 	for i := range h.Pending {
 		p := &h.Pending[i]
 		there := p.Wait > 0
@@ -97,13 +99,18 @@ func (m *Machine) obstacle(h *channel) string {
 				continue
 			}
 			there = true
-			length := int64(q.ready.len()) + q.scheduled().count + int64(added[id])
-			if q.refuses(p.Body) || (q.set.overflow != dropHead && q.set.maxLength != none && length >= q.set.maxLength) {
+			earlier := added[id]
+			length := int64(q.ready.len()) + q.scheduled().count + int64(earlier.messages)
+			if q.refuses(earlier.bytes+p.Body) || (q.set.overflow != dropHead && q.set.maxLength != none && length >= q.set.maxLength) {
 				return "a message of the transaction is refused: " + v.named("queue", q.Name) + " is full"
 			}
-			added[id]++
+			earlier.messages++
+			if m.has(feature.RefusedCommits) {
+				earlier.bytes += p.Body
+			}
+			added[id] = earlier
 		}
-		if p.Mandatory && !there {
+		if needsRoutes && p.Mandatory && !there {
 			return "a message of the transaction is unroutable: check its address and the bindings"
 		}
 	}

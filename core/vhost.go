@@ -38,6 +38,7 @@ type vhostRow struct {
 
 	DelaysResume int64 // no delay ends before this time; see pauseDelays
 	vhostDelays
+	Tallies []sessionTally // oldest first
 }
 
 // vhost is a virtual host, one fragment of one, or one copy of a moving one.
@@ -168,8 +169,9 @@ type vhost struct {
 	// delayedAt counts the messages that wait at each delayed exchange, for listings.
 	//
 	// Invariant: equal to a count over delayed, without zeros. delayedTotal is the sum.
-	delayedAt    map[string]int
-	delayedTotal int
+	delayedAt       map[string]int
+	delayedTotal    int
+	delayedRestored int // the part of delayedTotal that is from a restore
 
 	fresh       uint64 // the last message number before the command freshIn
 	freshIn     uint64 // Machine.commands when fresh was set
@@ -191,6 +193,7 @@ type vhost struct {
 	detached   int
 	detachedOf map[string]int
 	byKey      map[sessionKey]*session
+	namesakes  map[string][]*session // by key, whatever the user; without exact keys and subscriber sessions
 	namedOf    map[string]uint32
 
 	// Invariant: kept is the number of sessions that have outlived their lease, and keptOf that number for
@@ -220,6 +223,11 @@ type vhost struct {
 	ignoring ignoring
 
 	pausedQueues []*queue // sorted by id
+
+	// stranded counts the dead letters that wait for a route, by the id of their queue.
+	//
+	// Invariant: equal to a count over delayed, without zeros.
+	stranded map[uint32]int
 
 	// reporting is subtracted from the counts of connections.
 	//
@@ -270,7 +278,7 @@ func (v *vhostRow) code(c *rowCoder) {
 	if n == 0 {
 		v.Remains = nil
 	}
-	delayed := v.vhostDelays != vhostDelays{}
+	delayed := v.vhostDelays != vhostDelays{} || len(v.Tallies) > 0
 	hasOrigin := v.Origin != originRow{} || v.DelaysResume != 0 || delayed
 	lost := v.lossRow != lossRow{} || hasOrigin
 	moved := v.copyRow != copyRow{} || lost
@@ -295,6 +303,9 @@ func (v *vhostRow) code(c *rowCoder) {
 	}
 	if c.tail(delayed) {
 		v.vhostDelays.code(c)
+	}
+	if c.tail(len(v.Tallies) > 0) {
+		codeEach(c, &v.Tallies, func(t *sessionTally) { t.code(c) })
 	}
 }
 
@@ -353,6 +364,9 @@ func (m *Machine) changeVhost(v *vhost, x *entry.VhostCreate) {
 	}
 	m.vhost[v.Name] = v
 	m.fx.outdated = m.fx.outdated || renamed
+	if renamed && m.has(feature.RestoreInPlace) && !m.replaying { // the policies may give the new name another confirm mode
+		m.linked(x.Kind(), "")
+	}
 	m.touch(v)
 }
 
@@ -378,6 +392,7 @@ func newVhost(row vhostRow) *vhost {
 		consumer:    make(map[uint32]*consumer),
 		binding:     make(map[string]*binding),
 		byKey:       make(map[sessionKey]*session),
+		namesakes:   make(map[string][]*session),
 		keptOf:      make(map[string]int),
 		detachedOf:  make(map[string]int),
 		namedOf:     make(map[string]uint32),

@@ -2,7 +2,6 @@ package core
 
 import (
 	"cmp"
-	"math"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -79,14 +78,6 @@ func (m *Machine) VhostParameterRevision(vhost, component, name string) uint64 {
 		return v.parameters[at].Revision
 	}
 	return 0
-}
-
-// QueueDemand counts a queue's ready messages, its consumers of priority 0 or higher, and those
-// among them that have credit for another message. A node that serves clients uses CountDemand.
-func (m *Machine) QueueDemand(vhost, name string) (ready, consumers, waiting int) {
-	q, _ := m.Queue(vhost, name)
-	consumers, waiting = m.CountDemand(vhost, name, &Place{}, math.MaxInt)
-	return q.Ready, consumers, waiting
 }
 
 func (v *vhost) parametersOf(list []VhostParameterInfo) []VhostParameterInfo {

@@ -71,7 +71,8 @@ func ProcessID(connection string, channel uint16) string {
 // noteActor records the user of a command that may cause events.
 func (m *Machine) noteActor(cmd entry.Command) {
 	x, ok := cmd.(interface{ Sender() *entry.Ref })
-	if !ok || cmd.Kind() == entry.KindEnd || cmd.Kind() == entry.KindDetach || cmd.Kind() == entry.KindUnreadable {
+	if kind := cmd.Kind(); !ok || kind == entry.KindEnd || kind == entry.KindDetach || kind == entry.KindUnreadable ||
+		kind == entry.KindRevoked {
 		return
 	}
 	if s := m.addressed(x.Sender().Session); s != nil {

@@ -77,7 +77,7 @@ func TestConsumerWithoutPrefetchHasAWindowOfBytes(t *testing.T) {
 	}
 }
 
-func TestNoAckDeliveriesAreNeverGivenBack(t *testing.T) {
+func TestAClientCannotGiveANoAckDeliveryBack(t *testing.T) {
 	d := started(t)
 	fill(d, 3, "x")
 	d.Batch(1, &entry.Get{Ref: ref, Queue: "q", NoAck: true})
@@ -86,7 +86,7 @@ func TestNoAckDeliveriesAreNeverGivenBack(t *testing.T) {
 	if live := d.Live(); live != 3 {
 		t.Errorf("%d contents alive before they are written, want 3", live)
 	}
-	d.Batch(1, &entry.ChannelClose{Ref: ref})
+	d.Batch(1, &entry.ChannelClose{Ref: ref, Reply: true}, &entry.Written{Ref: ref, Tag: 3})
 	if q := coretest.Queues(d.Machine, "/")[0]; q.Ready != 0 || d.Live() != 0 {
 		t.Errorf("%d messages came back, %d contents alive; want none", q.Ready, d.Live())
 	}

@@ -1,6 +1,6 @@
 // Command deploy builds a release: archives, Debian and RPM packages, container images and SBOMs
 // for each architecture, and their checksums. macOS gets only archives and SBOMs. `make release
-// VERSION=0.7.0` runs it.
+// VERSION=0.8.0` runs it.
 //
 // Guarantees: every artifact holds the binary that `go install` builds from the commit at that
 // version, with the modules in go.sum. The same commit, version and Go release give the same bytes.

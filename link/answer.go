@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/link/internal/duplex"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -24,8 +25,7 @@ type answer struct {
 	acks    io.Writer // nil unless the read was upgraded
 	address int       // index of the primary's node; set by the follower
 
-	reportsArrivals bool        // the primary understands duplex.Ack.Receiving
-	arrived         atomic.Bool // bytes have arrived since the last acknowledgement
+	arrived atomic.Bool // bytes have arrived since the last acknowledgement
 
 	conn    net.Conn
 	bytes   atomic.Int64 // read since the last call of flows
@@ -42,6 +42,9 @@ type answer struct {
 var (
 	errPaused = errors.New("the primary stopped in the middle of an answer")
 	errClosed = errors.New("the primary has closed the connection")
+
+	errOlderPrimary = errors.New("the primary runs a release older than " + feature.FloorRelease +
+		": stop all its nodes, back them up, and upgrade them together")
 )
 
 // read asks a node of the primary for entries, and for a stream of them if upgrade is set.
@@ -78,8 +81,10 @@ func (a *answer) open(r *http.Response) error {
 	}
 	size := 4 << 10
 	if w, ok := r.Body.(io.Writer); ok && r.StatusCode == http.StatusSwitchingProtocols {
+		if r.Header.Get(duplex.ReceivingHeader) == "" {
+			return errOlderPrimary
+		}
 		a.acks = w
-		a.reportsArrivals = r.Header.Get(duplex.ReceivingHeader) != ""
 		size = 64 << 10
 	}
 	a.in = bufio.NewReaderSize(body, size)

@@ -11,12 +11,7 @@ import (
 type Caller struct{ c *client }
 
 // NewCaller returns a Caller that presents the first token of a file. secure is nil without TLS.
-func NewCaller(tokenFile string, secure *tls.Config) *Caller {
-	return NewCallerOn(platform.Host{}, tokenFile, secure)
-}
-
-// NewCallerOn returns a Caller that uses the given host's network and files; see NewCaller.
-func NewCallerOn(host platform.Host, tokenFile string, secure *tls.Config) *Caller {
+func NewCaller(host platform.Host, tokenFile string, secure *tls.Config) *Caller {
 	return &Caller{newClient(host, tokenFile, secure, nil)}
 }
 

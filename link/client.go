@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/platform"
-	"github.com/understudy-mq/understudy/internal/tokenfile"
+	"github.com/understudy-mq/understudy/internal/secretfile"
 	"github.com/understudy-mq/understudy/link/internal/duplex"
 	"github.com/understudy-mq/understudy/link/wire"
 )
@@ -96,7 +96,11 @@ func (c *client) bearer() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("link token: %w", err)
 	}
-	if tokens := tokenfile.Parse(b); len(tokens) > 0 {
+	tokens, err := secretfile.Tokens(b)
+	if err != nil {
+		return "", fmt.Errorf("link token: %s: %w", c.token, err)
+	}
+	if len(tokens) > 0 {
 		return tokens[0], nil
 	}
 	return "", fmt.Errorf("link token: %s holds no token", c.token)

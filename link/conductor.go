@@ -61,6 +61,10 @@ type Cluster interface {
 	FenceTaken(address string)
 	// Begins returns the position and fingerprint at which a group is to be attached to the primary.
 	Begins(group uint64) Beginning
+	// WonFailover reports whether the witness has allowed the cluster's promotion.
+	WonFailover() bool
+	// Held reports whether the cluster is a restored copy that has not gone live.
+	Held() bool
 }
 
 // Beginning is the position from which a standby's group replays, and the fingerprint of its state
@@ -509,6 +513,9 @@ func (c *Conductor) fence() (wire.Fence, bool) {
 	groups := c.cluster.Groups()
 	first := c.cluster.Standing(groups[0])
 	if first.Role != Promoted || !first.Leads || !c.allPromoted() {
+		return wire.Fence{}, false
+	}
+	if c.cluster.Held() { // a copy would stop its original, and get that cluster's clients
 		return wire.Fence{}, false
 	}
 	f := wire.Fence{Generation: first.Generation, Cluster: first.Source, Hosts: c.cluster.Hosts(), Planned: first.Accepted}

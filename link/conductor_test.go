@@ -61,6 +61,8 @@ type member struct {
 func (m member) ID() string              { return standbyID }
 func (m member) Groups() []uint64        { return []uint64{0, 1, 2} }
 func (m member) Hosts() []string         { return nil }
+func (m member) Held() bool              { return false }
+func (m member) WonFailover() bool       { return false }
 func (m member) FenceTaken(string)       {}
 func (m member) Begins(uint64) Beginning { return m.begins }
 

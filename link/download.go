@@ -59,7 +59,10 @@ func (f *fetch) part(
 	defer running.Wait()
 	defer cancel()
 	path := wire.PathSeed + "/" + f.seed.ID + "/" + strconv.FormatUint(x.Position.Group, 10)
-	rangeBytes := cmp.Or(f.client.rangeBytes, fittedRangeBytes())
+	rangeBytes := f.client.rangeBytes
+	if rangeBytes == 0 {
+		rangeBytes = fittedRangeBytes()
+	}
 	var begun []*seedRange
 	for next := have; have+n < x.Bytes; begun = begun[1:] {
 		for ; len(begun) < seedConnections && next < x.Bytes; next += rangeBytes {

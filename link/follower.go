@@ -71,7 +71,7 @@ type follower struct {
 	at     int           // index of the address that is read from
 	round  []wire.Status // the status from each address in this round; 0 for none
 	tries  int           // addresses tried in this round
-	pause  time.Duration
+	pauses *task.Backoff
 	led    time.Time // when this node was last seen leading the group
 	neared time.Time // when a relay was last left for a node with a replica
 
@@ -170,7 +170,7 @@ func (f *follower) try(ctx context.Context, now Standing) {
 func (f *follower) succeeded() {
 	f.round = nil
 	f.tries = 0
-	f.pause = 0
+	f.pauses.Reset()
 	f.show(Following, "")
 }
 
@@ -231,7 +231,7 @@ func (f *follower) concluded(ctx context.Context, err error) {
 	}
 	switch n := len(f.round); {
 	case purged == n:
-		f.show(Halted, "the primary has deleted entries that this standby needs: a new initial snapshot is needed (--link-seed)")
+		f.show(Halted, "the primary has deleted entries that this standby needs: a new initial snapshot is needed")
 		f.endRound(ctx, haltedPause)
 		return
 	case err == nil && ahead > 0:
@@ -240,8 +240,7 @@ func (f *follower) concluded(ctx context.Context, err error) {
 		err = errors.New("a node of the primary has deleted entries that this standby needs, and the others do not answer")
 	}
 	f.show(Waiting, err.Error())
-	f.pause = min(max(2*f.pause, backOffMin), backOffMax)
-	f.endRound(ctx, f.pause)
+	f.endRound(ctx, f.pauses.NextBackOff())
 }
 
 func (f *follower) endRound(ctx context.Context, pause time.Duration) {
@@ -330,7 +329,7 @@ func (f *follower) continues(a *answer, p *pipeline) error {
 		return halt{fmt.Errorf("--link-source reaches cluster %s, but this standby replicates from %s", a.Cluster, source)}
 	}
 	if source != "" && a.Generation.Over(p.start.SourceGeneration) {
-		return halt{errors.New("the primary has been revived since this standby was set up; a new initial snapshot is needed (--link-seed)")}
+		return halt{errors.New("the primary has been revived since this standby was set up; a new initial snapshot is needed")}
 	}
 	if a.Cluster == f.shared.cluster() {
 		return halt{errors.New("the primary is this standby itself")}

@@ -24,6 +24,7 @@ func TestOnlyTheNextIntactEntriesOfTheOwnPrimaryAreReplayed(t *testing.T) {
 		"remote":                             "state=idle at=1",
 		"promoted":                           "state=idle at=1",
 		"streams":                            "state=following at=3",
+		"streams older":                      "state=waiting at=1",
 		"streams bad-entry=hash":             "state=halted at=2 mismatch",
 		"streams status=mismatch":            "state=halted at=1 mismatch",
 	})

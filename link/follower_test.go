@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/link/wire"
 )
@@ -180,7 +181,7 @@ func TestAStandbyThatIsNotAttachedSaysWhatItWaitsFor(t *testing.T) {
 
 func tokensOf(t *testing.T, lines ...string) *source.Tokens {
 	t.Helper()
-	tokens, err := source.OpenTokens(tokenFile(t, lines...), discard())
+	tokens, err := source.OpenTokens(platform.Host{}, tokenFile(t, lines...), discard())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -348,7 +349,7 @@ func TestATokenThatIsReplacedOnBothSidesNeedsNoRestart(t *testing.T) {
 	h, r := newHistory(), newReplica()
 	h.many(2, 5)
 	there, here := tokenFile(t, "old"), tokenFile(t, "old")
-	tokens, err := source.OpenTokens(there, discard())
+	tokens, err := source.OpenTokens(platform.Host{}, there, discard())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -102,6 +102,7 @@ type SourceNode struct {
 	Generation entry.Generation
 	Hold       *wire.Hold  // the node's log retention for this standby
 	Refused    bool        // Error is about credentials or identity, not about reaching the node
+	Rejected   bool        // the node's last answer has rejected the credentials, however long ago
 	Alert      *wire.Alert // the node's worst health problem
 	Site       string      // the name of the node's site
 
@@ -159,6 +160,7 @@ func (l *Link) Add(group uint64, r Replica) {
 	}
 	all := l.all()
 	f := &follower{
+		pauses:  task.Doubling(backOffMin, backOffMax),
 		group:   group,
 		replica: r,
 		shared:  l.shared,
@@ -283,6 +285,7 @@ func (l *Link) beat(outer context.Context, i int) error {
 	if err != nil {
 		if outer.Err() == nil {
 			n.Error, n.Refused = err.Error(), isRefusal(err)
+			n.Rejected = n.Rejected || isRejection(err)
 			l.logChange(i)
 		}
 		return err

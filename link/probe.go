@@ -45,3 +45,14 @@ func isRefusal(err error) bool {
 	}
 	return err != nil && remedy(err) != ""
 }
+
+func isRejection(err error) bool {
+	r := (*refusal)(nil)
+	return errors.As(err, &r) && (r.status == http.StatusUnauthorized || r.status == http.StatusForbidden)
+}
+
+// PrimaryAnswers reports whether a node answers now at an address of the primary, if only with a refusal.
+func (l *Link) PrimaryAnswers(ctx context.Context) bool {
+	err := l.ProbeFence(ctx)
+	return err == nil || isRefusal(err)
+}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/link/internal/notestest"
 	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
@@ -131,6 +132,7 @@ var _ source.Log = (*history)(nil)
 
 // notes records the log positions that standbys report to the fake primary.
 type notes struct {
+	notestest.Ignored
 	mu   sync.Mutex
 	list map[string]wire.Position
 }
@@ -144,10 +146,6 @@ func (n *notes) Note(reader, _ string, _ uint64, ps []wire.Position) {
 }
 
 func (n *notes) Hurried(uint64) bool { return true }
-func (n *notes) Returned(string)     {}
-func (n *notes) Done(string)         {}
-
-func (n *notes) Held(string) *wire.Hold { return nil }
 
 func (n *notes) of(reader string) wire.Position {
 	n.mu.Lock()

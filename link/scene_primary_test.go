@@ -16,6 +16,7 @@ import (
 
 	"github.com/understudy-mq/understudy/internal/facts"
 	"github.com/understudy-mq/understudy/internal/task"
+	"github.com/understudy-mq/understudy/link/internal/duplex"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -117,7 +118,10 @@ func (s *scene) answerRead(r *http.Request) (*http.Response, error) {
 	_ = out.End()
 	if s.is("streams") && r.Header.Get("Upgrade") != "" {
 		idle, _ := io.Pipe()
-		return &http.Response{StatusCode: http.StatusSwitchingProtocols, Body: scriptedStream{io.MultiReader(&body, idle), idle, s}}, nil
+		return &http.Response{
+			StatusCode: http.StatusSwitchingProtocols, Header: http.Header{duplex.ReceivingHeader: {facts.If(!s.is("older"), "yes")}},
+			Body: scriptedStream{io.MultiReader(&body, idle), idle, s},
+		}, nil
 	}
 	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(&body)}, nil
 }

@@ -38,7 +38,7 @@ type scene struct {
 }
 
 // sceneFlags are the words that the scripted cluster and primary look up. A leading "-" takes one back.
-const sceneFlags = "forming waits not-serving seeded commits down refuses cluster revived-primary status bad-entry streams " +
+const sceneFlags = "forming waits not-serving seeded commits down refuses cluster revived-primary status bad-entry streams older " +
 	"unfenced ready postpones bad-ranges range-status measures files clients"
 
 // decide checks a table, whose rows replace the "%" of a script. Only events after the last ">" count.
@@ -216,6 +216,8 @@ func (s *scene) Standing(group uint64) Standing { return s.groups[group].Standin
 func (s *scene) Waits() bool                    { return s.is("waits") }
 func (s *scene) Serves() error                  { return map[bool]error{true: errNotYet}[s.is("not-serving")] }
 func (s *scene) Hosts() []string                { return nil }
+func (s *scene) Held() bool                     { return false }
+func (s *scene) WonFailover() bool              { return false }
 func (s *scene) FenceTaken(address string)      { s.Note("taken", address) }
 func (s *scene) Begins(uint64) Beginning {
 	return Beginning{Source: facts.If(s.is("seeded"), "of-the-seed")}

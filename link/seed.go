@@ -81,7 +81,7 @@ func FetchSeed(ctx context.Context, o SeedOptions, known Fetched, save func(Fetc
 	if err := durable.MakeDir(o.FS, o.Dir, 0o700); err != nil {
 		return Fetched{}, fmt.Errorf("initial snapshot: %w", err)
 	}
-	pause := backOffMin
+	pauses := task.Doubling(backOffMin, backOffMax)
 	at := max(slices.Index(o.Addresses, known.Address), 0)
 	for try := 1; ; try++ {
 		before := f.advanced
@@ -95,15 +95,14 @@ func FetchSeed(ctx context.Context, o SeedOptions, known Fetched, save func(Fetc
 		o.Logger.Warn("cannot download the initial snapshot yet", "source", o.Addresses[at], "error", err)
 		if f.advanced.After(before) {
 			try = 0
-			pause = backOffMin
+			pauses.Reset()
 		}
 		stalled := try >= seedTries && time.Since(f.advanced) >= resumeTimeout(f.advanced.Sub(f.began))
 		if f.seed.Address != o.Addresses[at] || stalled {
 			try = 0
 			at = (at + 1) % len(o.Addresses)
 		}
-		task.Sleep(ctx, pause)
-		pause = min(2*pause, backOffMax)
+		task.Sleep(ctx, pauses.NextBackOff())
 	}
 }
 
@@ -118,13 +117,9 @@ func RenewSeed(ctx context.Context, o SeedOptions, seed Fetched) (stop func()) {
 		defer c.http.CloseIdleConnections()
 		request := wire.SeedRequest{Reader: o.Reader, Standby: o.Standby, Renews: seed.ID}
 		for task.Sleep(ctx, seedRenew) {
-			var answer wire.Seed
 			call, cancel := context.WithTimeout(ctx, seedCall)
-			err := c.call(call, seed.Address, wire.PathSeed, request, &answer)
+			_ = c.call(call, seed.Address, wire.PathSeed, request, new(wire.Seed)) // the next call repeats it
 			cancel()
-			if err == nil && answer.ID != seed.ID { // a primary of an older release has lost the snapshot
-				return
-			}
 		}
 	})
 	return func() {

@@ -19,7 +19,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"github.com/understudy-mq/understudy/cmd/pagecache"
+	"github.com/understudy-mq/understudy/internal/testing/pagecache"
 	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
@@ -215,12 +215,8 @@ func TestTheLogIsRetainedBeforeAnInitialSnapshotIsTaken(t *testing.T) {
 	h.many(2, 20)
 	held := make(chan uint64, 1)
 	var n *sourceNode
-	seeds, err := source.OpenSeeds(t.TempDir(), map[uint64]source.Exporter{
-		1: exporting(func() { held <- n.notes.of("reader").Index }),
-	}, discard())
-	if err != nil {
-		t.Fatal(err)
-	}
+	groups := map[uint64]source.Exporter{1: exporting(func() { held <- n.notes.of("reader").Index })}
+	seeds := source.NewSeeds(func() map[uint64]source.Exporter { return groups }, discard())
 	n = serve(t, h, func(o *source.Options) { o.Seeds = seeds })
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()

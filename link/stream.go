@@ -84,7 +84,7 @@ func (f *follower) acknowledge(ctx context.Context, a *answer, received *atomic.
 		case now.Sub(movedAt) >= stallTimeout:
 			return errStalled
 		}
-		receiving := a.reportsArrivals && a.arrived.Load() && at == last && !f.refusals.repeatedAt(at)
+		receiving := a.arrived.Load() && at == last && !f.refusals.repeatedAt(at)
 		if at > acked || now.Sub(ackedAt) >= ackInterval || (receiving && now.Sub(ackedAt) >= receivingInterval) {
 			a.arrived.Store(false)
 			if err := duplex.WriteAck(a.acks, duplex.Ack{Position: s.Position, Level: level, Receiving: receiving}); err != nil {

@@ -22,12 +22,7 @@ type Tap struct {
 }
 
 // NewTap returns a Tap for the backup with the given id. secure is nil without TLS.
-func NewTap(id, tokenFile string, secure *tls.Config) *Tap {
-	return NewTapOn(platform.Host{}, id, tokenFile, secure)
-}
-
-// NewTapOn returns a Tap that uses the given host's network and files; see NewTap.
-func NewTapOn(host platform.Host, id, tokenFile string, secure *tls.Config) *Tap {
+func NewTap(host platform.Host, id, tokenFile string, secure *tls.Config) *Tap {
 	return &Tap{client: newClient(host, tokenFile, secure, nil), reader: wire.BackupName(id)}
 }
 
@@ -67,7 +62,7 @@ func (t *Tap) SeedWithProgress(ctx context.Context, address string, measured fun
 // must verify the checksum.
 func (t *Tap) File(ctx context.Context, address string, s wire.Seed, x wire.SeedFile, to io.Writer, progress func(done int64)) error {
 	f := fetch{client: t.client, seed: Fetched{s, address}}
-	pause, tries := backOffMin, 0
+	pauses, tries := task.Doubling(backOffMin, backOffMax), 0
 	began := time.Now()
 	advanced := began
 	for have := int64(0); have < x.Bytes; {
@@ -77,7 +72,8 @@ func (t *Tap) File(ctx context.Context, address string, s wire.Seed, x wire.Seed
 		})
 		have += n
 		if n > 0 {
-			pause, tries = backOffMin, 0
+			pauses.Reset()
+			tries = 0
 		}
 		tries++
 		stalled := tries >= seedTries && time.Since(advanced) >= resumeTimeout(advanced.Sub(began))
@@ -85,8 +81,7 @@ func (t *Tap) File(ctx context.Context, address string, s wire.Seed, x wire.Seed
 			return err
 		}
 		if err != nil {
-			task.Sleep(ctx, pause)
-			pause = min(2*pause, backOffMax)
+			task.Sleep(ctx, pauses.NextBackOff())
 		}
 	}
 	return nil

@@ -129,9 +129,6 @@ type Options struct {
 	PeerGuard *peersecret.Guard // TLS with a shared secret, alone or inside PeerTLS; may be nil
 	// PeerConnectionsMax limits the incoming connections from peers. The default is 1024.
 	PeerConnectionsMax int
-	// Detours reports whether all members can forward connections between two peers that do not reach
-	// each other. Nil means never. Safe from any goroutine.
-	Detours func() bool
 
 	// PeerAddr overrides a peer's address unless it returns "". Tests use it to insert a proxy. May be
 	// nil. Safe from any goroutine.

@@ -52,7 +52,7 @@ type report struct {
 	news      bool // the summary has changed
 	err       error
 
-	relaxes, relaxesNow bool // the results of Relaxer.Relaxes
+	relaxes, relaxesNow bool // the results of Machine.Relaxes
 }
 
 // applier runs a group's state machine. Work is done strictly in the order of the calls of put. The
@@ -90,11 +90,7 @@ type applier struct {
 }
 
 func newApplier(m Machine) *applier {
-	feeder, _ := m.(Feeder)
-	return &applier{
-		machine: m, wake: make(chan struct{}, 1),
-		feed: feed{machine: m, feeder: feeder}, buffers: feedBuffers{machine: m, feeder: feeder},
-	}
+	return &applier{machine: m, wake: make(chan struct{}, 1), feed: feed{machine: m}, buffers: feedBuffers{machine: m}}
 }
 
 func (a *applier) put(w work) {
@@ -237,10 +233,8 @@ func (a *applier) install(w *work, r *report) {
 	defer a.installing.Store(false)
 	index := w.install.GetIndex()
 	term := w.install.GetTerm()
-	if a.feed.feeder != nil {
-		a.machine.Round() // deliver the pending effects, which Install would drop
-		a.feed.resume()
-	}
+	a.machine.Round() // deliver the pending effects, which Install would drop
+	a.feed.resume()
 	err := a.machine.Install(index, term)
 	if err == nil {
 		err = a.buffers.reset()
@@ -311,9 +305,7 @@ func (a *applier) survey(r *report) {
 	r.stamp = a.machine.Stamp()
 	r.deadline = a.machine.NextDeadline()
 	r.print = a.machine.Fingerprint()
-	if m, ok := a.machine.(Relaxer); ok {
-		r.relaxes, r.relaxesNow = m.Relaxes()
-	}
+	r.relaxes, r.relaxesNow = a.machine.Relaxes()
 	if a.summary != nil {
 		r.summary, r.news = a.summary()
 	}

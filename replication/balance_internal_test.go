@@ -1,14 +1,9 @@
 package replication
 
 import (
-	"fmt"
-	"strings"
 	"testing"
-	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
-
-	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 type emptyLog struct{ GroupLog }
@@ -80,28 +75,6 @@ func TestTheLeadersOfRemoteGroupsCountInTheBalance(t *testing.T) {
 			t.Errorf("group %d is asked to hand over", g.id)
 		}
 	}
-}
-
-func TestAVoterIsReportedAsEmptiedOnlyIfItsHandshakesKeepSayingSo(t *testing.T) {
-	replay.Test(t, func(t *testing.T) {
-		o := Options{NodeID: 1}
-		o.EnsureDefaults()
-		n := newNode(o)
-		defer n.cancel()
-		for i, x := range []struct {
-			after   time.Duration
-			emptied bool
-			want    string
-		}{
-			{0, true, "outdated"}, {0, true, "outdated"}, {time.Minute, false, "<nil>"},
-			{time.Minute, true, "outdated"}, {time.Minute, true, lostData},
-		} {
-			time.Sleep(x.after)
-			if got := fmt.Sprint(n.admitData(2, x.emptied)); !strings.Contains(got, x.want) {
-				t.Errorf("handshake %d: got %q, want %q", i, got, x.want)
-			}
-		}
-	})
 }
 
 // A leadership transfer would abort the snapshot that is being sent, and the next leader would

@@ -10,9 +10,7 @@ import (
 )
 
 const (
-	// beaconGroup is the group id that marks a frame as a node's periodic status message. Older
-	// releases close the connection on a frame of an unknown kind, but ignore a frame for an unknown
-	// group.
+	// beaconGroup is the group id that marks a frame as a node's periodic status message.
 	beaconGroup = math.MaxUint64
 	beaconTicks = 10
 )
@@ -21,7 +19,7 @@ const (
 type beacon struct {
 	wall, vote int64 // the sender's clock in Unix µs; see clockReading
 	fault      FaultKind
-	voters     []uint64 // the system group's voters; earlier releases neither send nor read them
+	voters     []uint64 // the system group's voters
 }
 
 func (b beacon) encode() []byte {
@@ -40,10 +38,8 @@ func (b beacon) encode() []byte {
 func decodeBeacon(payload []byte) (beacon, error) {
 	r := reader{b: payload}
 	b := beacon{wall: int64(r.uvarint()), vote: int64(r.uvarint()), fault: FaultKind(r.octet())}
-	if len(r.b) > 0 {
-		for range r.count(uint64(len(r.b))) {
-			b.voters = append(b.voters, r.uvarint())
-		}
+	for range r.count(uint64(len(r.b))) {
+		b.voters = append(b.voters, r.uvarint())
 	}
 	r.b = nil
 	return b, r.end()
@@ -78,7 +74,7 @@ func (n *Node) takeBeacon(from uint64, payload []byte) error {
 	if err != nil {
 		return err
 	}
-	n.clocks.record(from, b.wall, b.vote, false)
+	n.clocks.record(from, b.wall, b.vote)
 	n.faults.notePeer(from, b.fault)
 	n.takeIntroductions(from, b.voters)
 	return nil

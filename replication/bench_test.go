@@ -3,7 +3,7 @@ package replication_test
 import (
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/internal/loopback"
 	"github.com/understudy-mq/understudy/replication/simtest"
 )
 

@@ -6,7 +6,7 @@ const (
 	// slewDivisor limits how fast a clock is slewed: by at most 1 % of the time that passes.
 	slewDivisor = 100
 	// clockWaitElections is how many election timeouts the first leader after a start waits for a
-	// majority's clocks. A node of an older release reveals its clock only after five seconds.
+	// majority's clocks.
 	clockWaitElections = 5
 )
 

@@ -22,7 +22,7 @@ func newTestClocks(wrong time.Duration) *testClocks {
 
 func (c *testClocks) hear(peer uint64, wrong time.Duration) {
 	at := epoch.Add(c.now + wrong).UnixMicro()
-	c.record(peer, at, at, false)
+	c.record(peer, at, at)
 }
 
 // ahead returns by how much a stamp made now is ahead of the true time.
@@ -140,9 +140,6 @@ func TestABeaconMayHaveFurtherFields(t *testing.T) {
 	want := beacon{wall: -5, vote: epoch.UnixMicro(), fault: FaultDiverged, voters: []uint64{1, 300}}
 	if got, err := decodeBeacon(append(want.encode(), 1, 2, 3)); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, %v; want %+v", got, err, want)
-	}
-	if got, err := decodeBeacon([]byte{1, 2, 0}); err != nil || got.vote != 2 {
-		t.Errorf("a beacon without voters: %+v, %v", got, err)
 	}
 	if _, err := decodeBeacon(want.encode()[:4]); err == nil {
 		t.Error("a truncated beacon is accepted")

@@ -25,11 +25,10 @@ const (
 // clockReading is one node's clock, as offsets from this node's monotonic clock (see stampClock). A
 // peer's reading is late by the network delay, so it never overstates the peer's time.
 type clockReading struct {
-	wall      int64
-	vote      int64         // the time that the node proposes: its wall clock, less any unconfirmed forward jump
-	at        time.Duration // the monotonic time of the reading
-	estimated bool          // the reading comes from EstimateClock, not from the peer's beacon
-	votes     []int64       // a peer's last votesKept proposals; vote is the largest, which was delayed least
+	wall  int64
+	vote  int64         // the time that the node proposes: its wall clock, less any unconfirmed forward jump
+	at    time.Duration // the monotonic time of the reading
+	votes []int64       // a peer's last votesKept proposals; vote is the largest, which was delayed least
 }
 
 // agreement is the time according to a group's voters, as offsets from this node's monotonic clock.
@@ -92,20 +91,15 @@ func (c *clocks) own() (wall, vote int64) {
 }
 
 // record stores a peer's wall clock and the time that it proposes as cluster time (vote), in Unix
-// microseconds. An estimate does not replace a reading that the peer sent.
-func (c *clocks) record(peer uint64, wall, vote int64, estimated bool) {
+// microseconds.
+func (c *clocks) record(peer uint64, wall, vote int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	last, ok := c.readings[peer]
-	if ok && estimated && !last.estimated {
-		return
-	}
+	last := c.readings[peer]
 	at := c.mono()
 	votes := []int64{vote - at.Microseconds()}
-	if !last.estimated {
-		votes = append(votes, last.votes[:min(len(last.votes), votesKept-1)]...)
-	}
-	c.readings[peer] = clockReading{wall: wall - at.Microseconds(), vote: slices.Max(votes), votes: votes, at: at, estimated: estimated}
+	votes = append(votes, last.votes[:min(len(last.votes), votesKept-1)]...)
+	c.readings[peer] = clockReading{wall: wall - at.Microseconds(), vote: slices.Max(votes), votes: votes, at: at}
 }
 
 // readAt returns when a peer last reported its clock, or 0.
@@ -149,8 +143,7 @@ func (c *clocks) agree(voters []uint64) agreement {
 
 // Clock is a node's wall clock as this node knows it.
 type Clock struct {
-	Ahead     time.Duration // the difference from this node's wall clock; negative if the other clock is behind
-	Estimated bool          // the reading comes from EstimateClock
+	Ahead time.Duration // the difference from this node's wall clock; negative if the other clock is behind
 }
 
 // Clocks returns the known wall clocks by node, including this node's.
@@ -162,13 +155,7 @@ func (n *Node) Clocks() map[uint64]Clock {
 	c.mu.Unlock()
 	all := make(map[uint64]Clock, len(readings))
 	for id, r := range readings {
-		all[id] = Clock{Ahead: micros(r.wall - own.wall), Estimated: r.estimated}
+		all[id] = Clock{Ahead: micros(r.wall - own.wall)}
 	}
 	return all
-}
-
-// EstimateClock records the wall clock of a peer whose release does not send it. The estimate
-// counts for 90 seconds, or until the peer hangs up.
-func (n *Node) EstimateClock(peer uint64, now time.Time) {
-	n.clocks.record(peer, now.UnixMicro(), now.UnixMicro(), true)
 }

@@ -241,8 +241,8 @@ func (n *Node) fresh() bool {
 	return true
 }
 
-// admit decides whether to accept a peer's connection. It refuses non-members, and a voter that has
-// lost its data and runs an older release, which would vote at once.
+// admit decides whether to accept a peer's connection. It refuses non-members. It notes a voter
+// that has lost its data, which the groups then remind.
 func (n *Node) admit(h transport.Hello) error {
 	select { // wait for the membership to load, or this node would accept any peer as a joining node does
 	case <-n.opened:
@@ -271,30 +271,11 @@ func (n *Node) admit(h transport.Hello) error {
 		n.checkStranger(h)
 		return fmt.Errorf("node %d %s", h.From, notMember)
 	}
-	err := n.admitData(h.From, h.Fresh && voter && (n.wasRegistered(h.From) || (n.opts.Known != nil && n.opts.Known(h.From))))
-	if h.Recovers { // the groups remind the peer instead
-		return nil
-	}
-	return err
-}
-
-// admitData refuses a voter whose handshake shows that it has no data. A founding member may have
-// received data since it sent that handshake, so the loss is reported only once it has lasted for
-// an election timeout.
-func (n *Node) admitData(peer uint64, emptied bool) error {
+	emptied := h.Fresh && voter && (n.wasRegistered(h.From) || (n.opts.Known != nil && n.opts.Known(h.From)))
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	since, suspected := n.emptiedAt[peer]
-	switch {
-	case !emptied:
-		delete(n.emptiedAt, peer)
-		return nil
-	case !suspected:
-		n.emptiedAt[peer] = n.mono()
-	case n.mono()-since >= time.Duration(n.opts.ElectionTicks)*n.opts.TickInterval:
-		return fmt.Errorf("node %d %s: remove it, and add it under a new id", peer, lostData)
-	}
-	return transport.ErrUndecided
+	n.emptied[h.From] = emptied
+	return nil
 }
 
 func (n *Node) wasRegistered(id uint64) bool {

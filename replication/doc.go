@@ -15,7 +15,7 @@
 // Concurrency: Node and Group are safe from any goroutine. A Machine's methods are called only from
 // its group's apply goroutine, unless they are marked as safe.
 //
-// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
+// Not a supported API: the exported names exist for Understudy's own use, and may change.
 //
 // # Lock order
 //

@@ -8,17 +8,17 @@ import (
 
 func TestADoubtEndsAtTheEndOfTheBestLog(t *testing.T) {
 	decide(t, "mark=doubtful % tick", "doubt floor stands", facts.Table{
-		"LogEnd=2":                                     "doubt",
-		"LogEnd=3":                                     "doubt",
-		"LogEnd=2 LogEnd=3":                            "stands=2",
-		"LogEnd=2+end=5,11 LogEnd=3":                   "doubt floor=5,11",
-		"LogEnd=2+leads":                               "stands=2",
-		"LogEnd=2+leads+term=4":                        "doubt",
-		"LogEnd=2+leads+truncated":                     "(malformed) doubt",
+		"LogEnd=2":                   "doubt",
+		"LogEnd=3":                   "doubt",
+		"LogEnd=2 LogEnd=3":          "stands=2",
+		"LogEnd=2+end=5,11 LogEnd=3": "doubt floor=5,11",
+		"LogEnd=2+leads":             "stands=2",
+		"LogEnd=2+leads+term=4":      "doubt",
+		"LogEnd=2+leads+truncated":   "(malformed) doubt",
 		"LogEnd=2+leads+end=5,11 LogEnd=3+end=5,12":    "doubt floor=5,11",
 		"LogEnd=2+leads+end=5,11 App=term=6+entries=1": "",
-		"vacated":                                      "",
-		"LogEnd=2+end=5,11+voters=1,3 LogEnd=3":        "doubt floor=5,11",
+		"vacated":                               "",
+		"LogEnd=2+end=5,11+voters=1,3 LogEnd=3": "doubt floor=5,11",
 	})
 	decide(t, "mark=doubtful learners=4 LogEnd=2 LogEnd=3 % tick", "doubt floor", facts.Table{
 		"":                           "doubt",

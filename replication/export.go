@@ -11,7 +11,8 @@ import (
 )
 
 // Export is a group's snapshot from which a standby or backup starts. Hash is the log's rolling
-// hash at the snapshot's index. Stamp (Unix ms) and Fingerprint describe the state there.
+// hash at the snapshot's index. Stamp (Unix ms) and Fingerprint describe the state there. WriteTo may be
+// called again, and then writes the same bytes.
 type Export struct {
 	Snapshot
 	Hash        uint64
@@ -20,13 +21,6 @@ type Export struct {
 	Replayed    uint64 // on a standby, the index in the primary's log that the state has reached
 	unpin       func()
 	ctx         context.Context // nil if the export is not a node's
-}
-
-// Repeatable reports whether WriteTo may be called again, and then writes the same bytes. That is
-// true of a node's exports, except those that a node of an older release relays.
-func (e *Export) Repeatable() bool {
-	once, ok := e.Snapshot.(interface{ WritesOnce() bool })
-	return !ok || !once.WritesOnce()
 }
 
 // Context ends when the export can no longer be read: the node stops, or needs the disk space that

@@ -19,10 +19,7 @@ var errRevoked = errors.New("the node's disk is almost full, and needs the space
 // contentBytes returns the approximate size of the message bodies that a state refers to.
 func contentBytes(m Machine) int64 {
 	_, bytes := m.Live(0, math.MaxUint64)
-	if store, ok := m.(interface{ MovedBytes() int64 }); ok {
-		bytes += store.MovedBytes()
-	}
-	return bytes
+	return bytes + m.MovedBytes()
 }
 
 // revokeUnderPressure ends an export when the disk is low, and the export may keep a log file's
@@ -35,10 +32,7 @@ func (g *Group) revokeUnderPressure(s *openSnapshot, written, content int64) {
 		if !disk.Low() {
 			continue
 		}
-		pinned := g.env.written() - written + g.shrunkFrom(s.ctx, content)
-		if files, ok := s.Snapshot.(interface{ Retained() int64 }); ok {
-			pinned += files.Retained()
-		}
+		pinned := g.env.written() - written + g.shrunkFrom(s.ctx, content) + s.Retained()
 		if pinned >= disk.Unit() {
 			g.logger.Warn("a snapshot for a standby or backup is given up", "reason", errRevoked)
 			s.cancel(errRevoked)

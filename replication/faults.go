@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"sync"
 
@@ -20,7 +19,7 @@ type FaultKind uint8
 const (
 	FaultOutdated FaultKind = iota + 1 // the node's log lacks entries that it had acknowledged
 	FaultDiverged                      // the node has committed entries that the leader lacks
-	FaultEmptied                       // the node is a voter and has no data
+	_                                  // a kind that no node reports
 	FaultRefused                       // the node and this one refuse each other's connections
 	FaultAmnesia                       // the node has lost data, and cannot copy it from the others
 )
@@ -42,8 +41,6 @@ func (f Fault) Cause() string {
 		text = "has committed entries that the cluster's leader lacks: the data directory of another node was replaced by an older copy or snapshot"
 	case FaultAmnesia:
 		text = "has an empty, older or damaged data directory, and cannot safely copy the data from the other nodes"
-	case FaultEmptied:
-		text = "is a voter, but its data directory is empty: the directory was replaced or is not mounted"
 	}
 	if f.Detail != "" {
 		text += " (" + f.Detail + ")"
@@ -59,7 +56,7 @@ func (f Fault) Remedy() string {
 		return "Check --data, --node-id and the peer secret of both nodes, and stop any node that was removed from the cluster. " +
 			"If they belong to different clusters, keep every data directory until \"understudy queues list\" at each shows which has the messages"
 	case FaultAmnesia:
-		return "Start the node on its own current data directory. If that is lost, start all other members with this release, " +
+		return "Start the node on its own current data directory. If that is lost, start all other members, " +
 			"and the node catches up by itself. If a majority has lost its data, keep the remaining nodes' data directories, " +
 			"and follow the remedy that \"understudy problems\" shows there"
 	case FaultDiverged:
@@ -74,9 +71,6 @@ func (f Fault) Error() string { return f.Cause() + ". " + f.Remedy() }
 // faultFile, in the log's directory, keeps a node with the wrong history out across restarts: its
 // vote could elect a leader that lacks confirmed messages. It holds the kind and the detail.
 const faultFile = "excluded"
-
-// lostData is the text by which every release marks its refusal of a voter without data.
-const lostData = "is a voter but has lost its data"
 
 // notMember is the text by which every release marks its refusal of a node outside its cluster.
 const notMember = "is not a member of this cluster"
@@ -138,18 +132,11 @@ func (n *Node) Faults() (list []Fault) {
 	}
 	for _, id := range n.peers() {
 		f := Fault{Kind: n.faults.peer(id), Node: id}
-		switch refusal, byPeer := n.wires.Refusal(id); {
-		case refusal == "":
-		case !strings.Contains(refusal, lostData):
+		if refusal, _ := n.wires.Refusal(id); refusal != "" {
 			f.Kind = FaultRefused
 			f.Detail = refusal
-		case !byPeer:
-			f.Kind = FaultEmptied
-		case n.fresh():
-			f = Fault{Kind: FaultEmptied, Node: n.opts.NodeID}
-			list = slices.DeleteFunc(list, func(own Fault) bool { return own.Node == f.Node })
 		}
-		if f.Kind != 0 && !slices.Contains(list, f) {
+		if f.Kind != 0 {
 			list = append(list, f)
 		}
 	}

@@ -22,27 +22,6 @@ const (
 	feedFrameBytes = 512
 )
 
-// Feeder is an optional interface of Machine. Without it, a node needs a replica to have clients.
-// All calls come from the apply goroutine.
-type Feeder interface {
-	// Gather makes Apply also collect the effects of every node that is not among voters.
-	Gather(voters []uint64)
-	// Gathered returns the other nodes for which the last Apply has collected effects. It must be
-	// called after each Apply.
-	Gathered() []uint64
-	// Effects encodes the collected effects of one node. bodies has the message bodies that the entry
-	// carries; it is nil unless requested, and Deliver works without it. Both belong to the caller.
-	Effects(node uint64, withBodies bool) (effects, bodies []byte)
-	// Deliver queues effects that another replica has encoded, so that the next call of Round passes
-	// them to this node's clients. It may keep the slices.
-	Deliver(effects, bodies []byte) error
-	// Mute sets whether Apply discards this node's own effects.
-	Mute(on bool)
-	// Vacate replaces the state by an empty one at index and term, without a membership. It is on
-	// disk when Vacate returns.
-	Vacate(index, term uint64) error
-}
-
 // feed receives the effects for this node's clients from the leader. It belongs to the apply
 // goroutine, except for its atomic fields.
 //
@@ -50,7 +29,6 @@ type Feeder interface {
 // effects to deliver. The feed delivers them while active is set, and the local replica otherwise.
 type feed struct {
 	machine Machine
-	feeder  Feeder
 	took    func(f *feedFrame, gap bool) // reports a processed frame to the group's goroutine
 
 	// active is set when the node registers without a replica (begin), and before its replica's state
@@ -61,8 +39,8 @@ type feed struct {
 	// Frames advance it without gaps, and it is reset to 0 when the registration ends.
 	cursor    atomic.Uint64
 	queued    atomic.Int64 // bytes of the frames that wait for the apply goroutine
-	muted     bool         // the value last passed to Feeder.Mute
-	delivered bool         // effects were passed to Feeder.Deliver, and wait for a Round
+	muted     bool         // the value last passed to Machine.Mute
+	delivered bool         // effects were passed to Machine.Deliver, and wait for a Round
 }
 
 // begin makes the leader supply the clients' effects of the entries after index. It does nothing if
@@ -77,7 +55,7 @@ func (f *feed) begin(index uint64) {
 // resume goes back to taking the clients' effects from the leader, because the local replica's
 // state is about to be replaced.
 func (f *feed) resume() {
-	if f.feeder != nil && !f.active.Swap(true) {
+	if !f.active.Swap(true) {
 		applied, _ := f.machine.Applied()
 		f.cursor.Store(max(applied, f.cursor.Load()))
 	}
@@ -120,7 +98,7 @@ func (f *feed) take(frame *feedFrame) error {
 			if e.index <= cursor {
 				continue
 			}
-			if err := f.feeder.Deliver(e.effects, e.bodies); err != nil {
+			if err := f.machine.Deliver(e.effects, e.bodies); err != nil {
 				return err
 			}
 			f.delivered = true
@@ -151,14 +129,14 @@ func (f *feed) before(index uint64) {
 	}
 	if mute := f.active.Load() || index <= f.cursor.Load(); mute != f.muted {
 		f.muted = mute
-		f.feeder.Mute(mute)
+		f.machine.Mute(mute)
 	}
 }
 
 // requestFeed acknowledges this node's effects to every replica, and asks the leader for more if
 // the node gets them from there. With restart, the leader resends all unacknowledged effects.
 func (g *Group) requestFeed(restart bool) {
-	if g.me.incarnation == 0 || g.system() || g.members.voter(g.env.self) || g.apply.feed.feeder == nil {
+	if g.me.incarnation == 0 || g.system() || g.members.voter(g.env.self) {
 		return
 	}
 	members, active := g.members, g.apply.feed.active.Load()
@@ -192,12 +170,10 @@ func (g *Group) beginFeed(index uint64) {
 }
 
 func (g *Group) endFeed() {
-	if g.apply.feed.feeder != nil {
-		g.apply.put(work{feed: func() error {
-			g.apply.feed.end()
-			return nil
-		}})
-	}
+	g.apply.put(work{feed: func() error {
+		g.apply.feed.end()
+		return nil
+	}})
 }
 
 // fed updates this node's registration after the apply goroutine has processed a frame of effects

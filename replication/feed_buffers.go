@@ -38,7 +38,6 @@ type feedBuffer struct {
 // so a new leader can continue sending them from the next entry. It belongs to the apply goroutine.
 type feedBuffers struct {
 	machine Machine
-	feeder  Feeder // nil if the state machine does not implement Feeder
 	send    func(to uint64, payload []byte, rest [][]byte) bool
 
 	voters []uint64
@@ -50,9 +49,6 @@ type feedBuffers struct {
 
 // reset forgets all effects, because the machine has a new state.
 func (s *feedBuffers) reset() error {
-	if s.feeder == nil {
-		return nil
-	}
 	s.since, _ = s.machine.Applied()
 	s.voters = nil
 	s.left = map[uint64]uint64{}
@@ -63,7 +59,7 @@ func (s *feedBuffers) reset() error {
 // configure updates the list of voters to the membership as of an entry.
 func (s *feedBuffers) configure(index uint64, conf []byte) error {
 	m, err := decodeMembership(conf)
-	if err != nil || s.feeder == nil {
+	if err != nil {
 		return err
 	}
 	for _, id := range s.voters {
@@ -79,7 +75,7 @@ func (s *feedBuffers) configure(index uint64, conf []byte) error {
 	for _, b := range s.nodes {
 		b.told = registered{}
 	}
-	s.feeder.Gather(s.voters)
+	s.machine.Gather(s.voters)
 	return nil
 }
 
@@ -94,13 +90,10 @@ func (s *feedBuffers) of(node uint64) *feedBuffer {
 
 // gather stores the effects that the entry just applied has for other nodes' clients.
 func (s *feedBuffers) gather(index uint64) {
-	if s.feeder == nil {
-		return
-	}
-	for _, node := range s.feeder.Gathered() {
+	for _, node := range s.machine.Gathered() {
 		b := s.of(node)
 		e := fedEntry{index: index}
-		e.effects, e.bodies = s.feeder.Effects(node, b.subscribed)
+		e.effects, e.bodies = s.machine.Effects(node, b.subscribed)
 		b.entries = append(b.entries, e)
 		b.bytes = b.bytes + fedEntryBytes + len(e.effects)
 		for b.bytes > feedBufferBytesMax {
@@ -134,7 +127,7 @@ func (b *feedBuffer) after(index uint64) int {
 // serve processes a node's acknowledgement of its clients' effects, and starts, continues or stops
 // sending them to it.
 func (s *feedBuffers) serve(node uint64, q feedRequest) {
-	if s.feeder == nil || len(s.voters) == 0 {
+	if len(s.voters) == 0 {
 		return
 	}
 	if slices.Contains(s.voters, node) {

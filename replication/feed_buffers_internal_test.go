@@ -11,9 +11,7 @@ type idleMachine struct {
 func (m *idleMachine) Applied() (index, term uint64)                       { return m.applied, 1 }
 func (m *idleMachine) Incarnation(uint64) (incarnation, nonce, seq uint64) { return 1, 1, 0 }
 
-type idleFeeder struct{ Feeder }
-
-func (idleFeeder) Gather([]uint64) {}
+func (*idleMachine) Gather([]uint64) {}
 
 // A new voter knows no effects from before its snapshot. If it becomes the leader, it can continue
 // only the feeds that have passed that snapshot.
@@ -21,7 +19,7 @@ func TestAnIdleFeedAdvancesWhenTheVotersChange(t *testing.T) {
 	const proxy = 9
 	machine := &idleMachine{applied: 10}
 	var reached uint64
-	s := feedBuffers{machine: machine, feeder: idleFeeder{}, left: map[uint64]uint64{}, nodes: map[uint64]*feedBuffer{}}
+	s := feedBuffers{machine: machine, left: map[uint64]uint64{}, nodes: map[uint64]*feedBuffer{}}
 	s.send = func(to uint64, payload []byte, _ [][]byte) bool {
 		frame, err := decodeFeedFrame(&reader{b: payload[1:]}, to)
 		if err != nil {
@@ -49,7 +47,7 @@ func TestAnIdleFeedAdvancesWhenTheVotersChange(t *testing.T) {
 func TestAnAcknowledgementOfLostEntriesDoesNotEndALaterFeed(t *testing.T) {
 	m := &idleMachine{applied: 10}
 	var frames []*feedFrame
-	s := feedBuffers{machine: m, feeder: idleFeeder{}, voters: []uint64{1}, nodes: map[uint64]*feedBuffer{}}
+	s := feedBuffers{machine: m, voters: []uint64{1}, nodes: map[uint64]*feedBuffer{}}
 	s.send = func(to uint64, payload []byte, _ [][]byte) bool {
 		f, err := decodeFeedFrame(&reader{b: payload[1:]}, to)
 		if err != nil {

@@ -73,11 +73,7 @@ func (g *Group) foundingEvidence() founding.Evidence {
 	}
 	for _, id := range g.members.ids() {
 		hasCluster, answered := g.formation.hasCluster[id]
-		refusal := g.env.refusalBy(id)
-		if strings.Contains(refusal, lostData) { // by an older release
-			g.env.forgetAll()
-		}
-		if strings.Contains(refusal, lostData) || strings.Contains(refusal, notMember) {
+		if strings.Contains(g.env.refusalBy(id), notMember) {
 			g.formation.refused = true
 		}
 		e.Exists = e.Exists || hasCluster || g.formation.refused

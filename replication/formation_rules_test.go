@@ -17,7 +17,6 @@ func TestEmptyNodesFoundAClusterOnlyIfNoneIsKnownToExist(t *testing.T) {
 		"LogEnd=2+end=1,1+lost":             "forbidden",
 		"founded tick":                      "forbidden",
 		"refused=stranger tick":             "forbidden",
-		"refused=emptied tick":              "forbidden all-forgot",
 	})
 	decide(t, "system empty %", "delayed forbidden LogEnd stands VoteResp", facts.Table{
 		"voters=1":                          "",

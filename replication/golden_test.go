@@ -7,7 +7,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/understudy-mq/understudy/cmd/golden"
+	"github.com/understudy-mq/understudy/internal/testing/golden"
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 

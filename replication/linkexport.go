@@ -20,6 +20,8 @@ const (
 	exportsMax = 8192
 	// exportTimeout is how long the nodes that send and fetch a snapshot wait for each other.
 	exportTimeout = time.Minute
+	// repeatable, in the request for a snapshot and at the end of the response, says that it can be read several times.
+	repeatable = 1
 )
 
 var errExportGone = errors.New("the transfer of the snapshot was interrupted")
@@ -34,18 +36,15 @@ func (l LinkLog) Export(ctx context.Context) (e *Export, err error) {
 	}
 	for _, id := range l.others(l.g.Status()) {
 		var r *reader
-		repeatable := relayed{verb: relayExport, group: l.g.id, numbers: [4]uint64{1}}
-		if r, err = l.n.relay(ctx, id, repeatable, exportTimeout); err != nil {
+		q := relayed{verb: relayExport, group: l.g.id, numbers: [4]uint64{repeatable}}
+		if r, err = l.n.relay(ctx, id, q, exportTimeout); err != nil {
 			continue
 		}
 		s := &fetchedSnapshot{n: l.n, from: id, id: r.uvarint(), index: r.uvarint(), term: r.uvarint()}
 		e = &Export{Snapshot: s, Hash: r.uvarint(), Stamp: int64(r.uvarint()), Fingerprint: r.uvarint(), Replayed: r.uvarint()}
-		s.once = len(r.b) == 0
 		s.ctx, s.cancel = context.WithCancelCause(l.n.ctx)
 		e.ctx = s.ctx
-		if !s.once {
-			go s.keep()
-		}
+		go s.keep()
 		return e, nil
 	}
 	return nil, l.unanswered(err)
@@ -56,7 +55,6 @@ type fetchedSnapshot struct {
 	n           *Node
 	from, id    uint64
 	index, term uint64
-	once        bool // the other node runs an older release, which sends each chunk only once
 	ctx         context.Context
 	cancel      context.CancelCauseFunc
 
@@ -66,11 +64,9 @@ type fetchedSnapshot struct {
 
 func (s *fetchedSnapshot) Index() uint64                      { return s.index }
 func (s *fetchedSnapshot) Term() uint64                       { return s.term }
+func (s *fetchedSnapshot) Retained() int64                    { return 0 }
 func (s *fetchedSnapshot) Conf() []byte                       { return nil }
 func (s *fetchedSnapshot) WriteTo(w io.Writer) (int64, error) { return s.WriteWhole(w) }
-
-// WritesOnce reports whether the snapshot can be written only once.
-func (s *fetchedSnapshot) WritesOnce() bool { return s.once }
 
 // keep tells the other node regularly that the snapshot is still needed.
 func (s *fetchedSnapshot) keep() {
@@ -85,9 +81,6 @@ func (s *fetchedSnapshot) keep() {
 // request sends a numbered request, and repeats it if the connection is interrupted.
 func (s *fetchedSnapshot) request(verb, number uint64) (*reader, error) {
 	q := relayed{verb: verb, numbers: [4]uint64{s.id, number}}
-	if s.once {
-		return s.n.relay(s.ctx, s.from, q, exportTimeout)
-	}
 	ctx, cancel := context.WithTimeout(s.ctx, exportTimeout)
 	defer cancel()
 	for {
@@ -101,11 +94,9 @@ func (s *fetchedSnapshot) request(verb, number uint64) (*reader, error) {
 func (s *fetchedSnapshot) WriteWhole(w io.Writer) (written int64, err error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	if !s.once {
-		s.number++
-		if _, err := s.request(relayRepeatExport, s.number); err != nil {
-			return 0, err
-		}
+	s.number++
+	if _, err := s.request(relayRepeatExport, s.number); err != nil {
+		return 0, err
 	}
 	for {
 		s.number++

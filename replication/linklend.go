@@ -21,13 +21,12 @@ type lentExport struct {
 
 	mu     longlock.Mutex // guards the fields below
 	pass   *io.PipeReader // the current reading of the snapshot, or nil
-	number uint64         // of the last request; older releases always send 0
+	number uint64         // of the last request
 	chunk  []byte         // the response to that request, in case it is repeated
 }
 
-// lendExport takes a snapshot for another node, and appends its id and description to out. A node
-// of an older release does not ask for a repeatable one, and expects the first pass to have begun.
-func (n *Node) lendExport(ctx context.Context, g *Group, repeatable bool, out []byte) ([]byte, error) {
+// lendExport takes a snapshot for another node, and appends its id and description to out.
+func (n *Node) lendExport(ctx context.Context, g *Group, out []byte) ([]byte, error) {
 	e, err := g.Export(ctx)
 	if err != nil {
 		return nil, err
@@ -50,11 +49,7 @@ func (n *Node) lendExport(ctx context.Context, g *Group, repeatable bool, out []
 		x.stop()
 		return nil, fmt.Errorf("it is sending %d snapshots already", exportsMax)
 	}
-	out = appendNumbers(out, id, e.Index(), e.Term(), e.Hash, uint64(e.Stamp), e.Fingerprint, e.Replayed)
-	if repeatable {
-		return append(out, 1), nil
-	}
-	return out, n.repeatExport(id, 0)
+	return appendNumbers(out, id, e.Index(), e.Term(), e.Hash, uint64(e.Stamp), e.Fingerprint, e.Replayed, repeatable), nil
 }
 
 // lent returns a snapshot that another node is fetching, and extends the loan.
@@ -107,7 +102,7 @@ func (n *Node) nextChunk(id, number uint64, out []byte) ([]byte, error) {
 	if x.pass == nil || number < x.number {
 		return nil, errExportGone
 	}
-	if number == 0 || number > x.number {
+	if number > x.number {
 		var chunk bytes.Buffer
 		if _, err := chunk.ReadFrom(io.LimitReader(x.pass, chunkBytes)); err != nil {
 			return nil, errors.Join(err, context.Cause(x.ctx))

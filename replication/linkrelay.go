@@ -59,7 +59,7 @@ var ErrNotRelayed = errors.New("no replica has served the request")
 
 var (
 	errNoReplica = errors.New("the node has no replica of the group")
-	errNoRelay   = errors.New("the node runs an older version")
+	errNoRelay   = errors.New("the node does not know the request")
 )
 
 // relayRefusal is an error with which the other node has answered a relayed request.
@@ -167,7 +167,7 @@ func (n *Node) carryOutRelayed(ctx context.Context, q relayed, out []byte) ([]by
 		}
 		return appendNumbers(out, index, term, hash), err
 	case relayExport:
-		return n.lendExport(ctx, g, q.numbers[0] != 0, out)
+		return n.lendExport(ctx, g, out)
 	case relayCopy:
 		return n.appendCopy(out, g, q.numbers[0], q.numbers[1])
 	case relayRetention:
@@ -285,9 +285,7 @@ func (l LinkLog) Read(ctx context.Context, index, term, hash uint64, bytesMax in
 		case failure != nil:
 			err = failure
 		}
-		// A node of an older release serves no relayed reads, and is treated as lacking the entries. It
-		// has every group, so a standby can ask it directly.
-		if slices.Contains(s.Voters, id) && (r.Status == ReadPurged || errors.Is(failure, errNoRelay)) {
+		if slices.Contains(s.Voters, id) && r.Status == ReadPurged {
 			purged++
 		}
 	}

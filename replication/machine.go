@@ -30,6 +30,8 @@ type Machine interface {
 	// done, from any goroutine, when they are durable. It returns false and does nothing while
 	// another checkpoint is running.
 	Checkpoint(done func(error)) bool
+	// PrepareCheckpoint does a short part of the next Checkpoint's work, or returns false.
+	PrepareCheckpoint() bool
 
 	// Incarnation returns a node's registration: its newest incarnation, the nonce that it registered
 	// with, and the sequence number of its last batch. The nonce is 0 if the node was marked down
@@ -42,6 +44,10 @@ type Machine interface {
 	NextDeadline() int64
 	// Fingerprint returns a hash of the state.
 	Fingerprint() uint64
+	// Relaxes reports whether the group has the confirmed class, and whether its next entry may be
+	// relaxed. Applying commands from SubmitRelaxed must not make it unsafe to relax later entries,
+	// because the leader does not ask again in between. It needs the Codec's functions for relaxed entries.
+	Relaxes() (class, now bool)
 
 	// Standing returns whether the group is a standby, the index in the primary's log up to which it
 	// has replayed, and the index in its own log at which it was promoted (0 if never).
@@ -57,6 +63,15 @@ type Machine interface {
 	// to into the store. done is called, from any goroutine, when the copies are on disk. From then
 	// on the state machine does not read those entries.
 	Evacuate(from, to uint64, done func(error))
+	// MovedBytes estimates the size of the bodies that Evacuate has copied, and that are still needed.
+	MovedBytes() int64
+	// Sharing estimates how many times Live counts the average byte, as of the newest checkpoint. It
+	// may be slow. Safe from any goroutine.
+	Sharing(ctx context.Context) (float64, error)
+	// Replaces reports whether the stored state has an intact copy of what it needs from these entries.
+	Replaces(first, last uint64) bool
+	// HasIntactStreams reports whether the streams have every message.
+	HasIntactStreams() bool
 
 	// Snapshot takes a consistent snapshot, which includes the message bodies that the state refers
 	// to. The caller must close it.
@@ -68,6 +83,26 @@ type Machine interface {
 	// Install durably replaces the state by the staged snapshot at index. It must be idempotent: it is
 	// called again at start if the log records a snapshot beyond Applied.
 	Install(index, term uint64) error
+
+	// The following methods let a node have clients without a replica (see feed). Only the apply
+	// goroutine calls them.
+
+	// Gather makes Apply also collect the effects of every node that is not among voters.
+	Gather(voters []uint64)
+	// Gathered returns the other nodes for which the last Apply has collected effects. It must be
+	// called after each Apply.
+	Gathered() []uint64
+	// Effects encodes the collected effects of one node. bodies has the message bodies that the entry
+	// carries; it is nil unless requested, and Deliver works without it. Both belong to the caller.
+	Effects(node uint64, withBodies bool) (effects, bodies []byte)
+	// Deliver queues effects that another replica has encoded, so that the next call of Round passes
+	// them to this node's clients. It may keep the slices.
+	Deliver(effects, bodies []byte) error
+	// Mute sets whether Apply discards this node's own effects.
+	Mute(on bool)
+	// Vacate replaces the state by an empty one at index and term, without a membership. It is on
+	// disk when Vacate returns.
+	Vacate(index, term uint64) error
 }
 
 // Snapshot is a consistent copy of a state machine. It is an alias, so that core/store can return
@@ -81,6 +116,8 @@ type Snapshot = interface {
 	// WriteWhole is WriteTo for receivers outside the cluster. It includes the messages of streams,
 	// which members fetch from each other separately.
 	WriteWhole(io.Writer) (int64, error)
+	// Retained returns the size of the files that only this snapshot keeps on disk.
+	Retained() int64
 	io.Closer
 }
 
@@ -95,7 +132,7 @@ type Codec struct {
 	// with the entry's header it must not exceed 64 bytes. May be nil.
 	AppendBatchHead func(dst []byte, node, incarnation, seq uint64, bytes int) []byte
 	// These functions encode the control commands.
-	NodeUp   func(node, nonce uint64) []byte
+	NodeUp   func(group, node, nonce uint64) []byte
 	NodeDown func(node, incarnation uint64) []byte
 	LeaderUp func(node, term uint64) []byte
 	Tick     func() []byte

@@ -117,6 +117,11 @@ func (g *Group) admissible(q request) error {
 		if v := m.raft.GetVoters(); len(v) == 1 && v[0] == q.node {
 			return fmt.Errorf("node %d is the last voter of the cluster: it cannot be removed", q.node)
 		}
+		// If the leader removed itself and then stopped, the others might never learn that the change is committed.
+		if q.node == g.env.self {
+			g.giveWay()
+			return errLeaving
+		}
 	case verbTransfer:
 		if !m.voter(q.node) {
 			return fmt.Errorf("node %d is not a voter of the cluster", q.node)

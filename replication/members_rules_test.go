@@ -16,6 +16,7 @@ func TestAMembershipChangeKeepsAQuorum(t *testing.T) {
 		"promote=2":                         "(ok) voters=1,2,3 learners=5",
 		"promote=4":                         "(node 4 is not a learner of the cluster: add it first) voters=1,2,3 learners=5",
 		"remove=3":                          "(ok) voters=1,2 learners=5",
+		"remove=1":                          "(retry: the node is handing over the leadership) voters=1,2,3 learners=5",
 		"remove=4":                          "(ok) voters=1,2,3 learners=5",
 		"system remove=4":                   "(node 4 is not a member of the cluster) voters=1,2,3 learners=5",
 		"system removed=4 remove=4":         "(ok) voters=1,2,3 learners=5",

@@ -13,7 +13,7 @@ import (
 )
 
 // A replica moves in three steps, each of which can be repeated under any leader: AddReplica on the
-// new node, SwapVoters, and RetireReplica. They need feature.Placement on every node.
+// new node, SwapVoters, and RetireReplica.
 
 // retired is the Context of a Raft configuration change that removes a node from one group, but not
 // from the cluster.

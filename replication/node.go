@@ -62,7 +62,7 @@ type Node struct {
 	mu         sync.Mutex               // guards the fields from conf to number
 	conf       map[uint64]membership    // by group
 	heardAt    map[uint64]*atomic.Int64 // by peer: the monotonic time of its last frame
-	emptiedAt  map[uint64]time.Duration // by voter: its first handshake without data; see admitData
+	emptied    map[uint64]bool          // the voters whose last handshake showed that they have lost their data
 	introduced map[uint64]bool          // nodes that are known only from beacons
 	pins       map[*pinned]struct{}     // the log entries that readers keep from being dropped
 	calls      map[uint64]chan response // by number: the membership requests that wait for a response
@@ -116,7 +116,7 @@ func Start(o Options) (*Node, error) {
 func newNode(o Options) *Node {
 	n := &Node{
 		opts: o, logger: o.Logger, holds: newHolds(&o), images: newImages(&o), start: time.Now(),
-		conf: map[uint64]membership{}, heardAt: map[uint64]*atomic.Int64{}, emptiedAt: map[uint64]time.Duration{},
+		conf: map[uint64]membership{}, heardAt: map[uint64]*atomic.Int64{}, emptied: map[uint64]bool{},
 		pins: map[*pinned]struct{}{}, calls: map[uint64]chan response{},
 		introduced: map[uint64]bool{}, asked: map[uint64]asking{}, answering: make(chan struct{}, asksMax),
 	}
@@ -146,7 +146,7 @@ func (n *Node) open() error {
 		Self: n.opts.NodeID, Listen: n.opts.Listen, Advertise: n.opts.Peers[n.opts.NodeID], TLS: n.opts.PeerTLS, Network: n.opts.Network,
 		ClusterID: n.opts.ClusterID, Adopt: n.opts.Adopt, Fresh: n.fresh, Committed: n.committed, Recovers: true, Admit: n.admit,
 		Receive: n.receive, Connected: n.connected, HungUp: n.hungUp, Snapshot: n.receiveSnapshot,
-		PeerAddr: n.opts.PeerAddr, Detours: n.opts.Detours, ConnectionsMax: n.opts.PeerConnectionsMax, Logger: n.logger,
+		PeerAddr: n.opts.PeerAddr, ConnectionsMax: n.opts.PeerConnectionsMax, Logger: n.logger,
 		TickOrigin: n.opts.TickOrigin, Inquired: n.opts.Inquired, Guard: n.opts.PeerGuard,
 	})
 	if err != nil {
@@ -352,10 +352,6 @@ func (n *Node) pin(group, index uint64) (release func()) {
 		n.mu.Unlock()
 	}
 }
-
-// Pin keeps the group's entries from index on readable by ReadEntry until release is called. It
-// does not restore entries that are already deleted.
-func (n *Node) Pin(group, index uint64) (release func()) { return n.pin(group, index) }
 
 func (n *Node) pinned(group, last uint64) bool {
 	n.mu.Lock()

@@ -32,6 +32,9 @@ func (m slowInstall) Install(_, _ uint64) error {
 	m.meanwhile()
 	return nil
 }
+func (slowInstall) Conf() []byte                     { return FirstMembership(1, "a") }
+func (slowInstall) Gather([]uint64)                  {}
+func (slowInstall) Relaxes() (class, now bool)       { return false, false }
 func (slowInstall) Round()                           {}
 func (slowInstall) Applied() (index, term uint64)    { return 90, 1 }
 func (slowInstall) Standing() (bool, uint64, uint64) { return false, 0, 0 }

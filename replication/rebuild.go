@@ -12,7 +12,7 @@ import (
 // vacate discards this node's replica after the node was removed from the group. Raft's term and
 // vote are kept.
 func (g *Group) vacate(b *bulletin) {
-	if g.apply.feed.feeder == nil || (logEnd{b.term, b.index}).before(g.logEnd()) {
+	if (logEnd{b.term, b.index}).before(g.logEnd()) {
 		return // the bulletin is older than this replica
 	}
 	if g.discard(b.index, b.term, b) {
@@ -37,7 +37,7 @@ func (g *Group) discard(index, term uint64, b *bulletin) bool {
 		if fed { // hide here too: the apply goroutine may run before discard returns
 			g.apply.feed.resume()
 		}
-		if err := g.apply.feed.feeder.Vacate(index, term); err != nil {
+		if err := g.machine.Vacate(index, term); err != nil {
 			return fmt.Errorf("discard the replica: %w", err)
 		}
 		return nil

@@ -15,7 +15,6 @@ import (
 // vacatable is a state machine that has one registration and a fingerprint until it is vacated.
 type vacatable struct {
 	Machine
-	Feeder
 	index, print uint64
 	conf         []byte
 	own          registered
@@ -25,6 +24,8 @@ func (m *vacatable) Apply(index, _ uint64, _ []byte) error {
 	m.index = index
 	return nil
 }
+
+func (m *vacatable) Relaxes() (class, now bool) { return false, false }
 
 func (m *vacatable) Vacate(index, _ uint64) error {
 	*m = vacatable{index: index}

@@ -20,7 +20,6 @@ func TestAReplicaIsDiscardedOnlyByACurrentBulletinWithoutIt(t *testing.T) {
 		"registered": "wanted fed=8",
 		"receiving":  "replica",
 		"stopped":    "replica",
-		"no-feeder":  "replica",
 		"pause":      "",
 	})
 }
@@ -45,7 +44,6 @@ func TestANodeWithoutAReplicaFollowsTheBulletins(t *testing.T) {
 		"Bulletin=applied=11+term=6":           "applied=11 follows=2",
 		"Bulletin=term=4":                      "applied=12 follows=2",
 		"use":                                  "applied=12 follows=2 Batch=2",
-		"no-feeder use":                        "applied=12 follows=2",
 		"Bulletin=applied=12+other-process":    "applied=12 follows=2 Batch=2",
 		"use > Bulletin=applied=12+registered": "applied=12 follows=2 registered",
 		"Bulletin=applied=12+registered > Bulletin=applied=13+registered+standby": "applied=13 follows=2 standby",

@@ -284,25 +284,12 @@ func (n *Node) recent(segments []log.SegmentInfo) bool {
 	return len(segments) <= recentMax && bytesOf(segments) < n.opts.SegmentBytes && !n.holds.pressed()
 }
 
-// replacer is an optional interface of Machine.
-type replacer interface {
-	// Replaces reports whether the stored state has an intact copy of what it needs from these entries.
-	Replaces(first, last uint64) bool
-}
-
 // replaced is false if a recovery would need a segment, because the store's copy of its data is damaged.
 func (n *Node) replaced(s log.SegmentInfo) bool {
 	return !slices.ContainsFunc(s.Groups, func(r log.GroupRange) bool {
 		g := n.Group(r.Group)
-		m, ok := g.machine.(replacer)
-		return ok && g.FirstIndex() <= r.Last && !m.Replaces(g.FirstIndex(), r.Last)
+		return g.FirstIndex() <= r.Last && !g.machine.Replaces(g.FirstIndex(), r.Last)
 	})
-}
-
-// streamHolder is an optional interface of Machine.
-type streamHolder interface {
-	// HasIntactStreams reports whether the streams have every message.
-	HasIntactStreams() bool
 }
 
 // rebuildsStreams reports whether a segment begins the complete log of a group with a damaged stream. Without it, a
@@ -310,9 +297,8 @@ type streamHolder interface {
 func (n *Node) rebuildsStreams(s log.SegmentInfo) bool {
 	return slices.ContainsFunc(s.Groups, func(r log.GroupRange) bool {
 		g := n.Group(r.Group)
-		m, ok := g.machine.(streamHolder)
 		begins := g.FirstIndex() == firstIndex+1 && r.Last > firstIndex
-		return ok && begins && !n.holds.pressed() && !n.opts.Disk.Read().Low() && !m.HasIntactStreams()
+		return begins && !n.holds.pressed() && !n.opts.Disk.Read().Low() && !g.machine.HasIntactStreams()
 	})
 }
 
@@ -382,19 +368,13 @@ func bytesOf(segments []log.SegmentInfo) (sum int64) {
 	return sum
 }
 
-// checkpointPreparer is an optional interface of Machine.
-type checkpointPreparer interface {
-	// PrepareCheckpoint does a short part of the next Checkpoint's work, or returns false.
-	PrepareCheckpoint() bool
-}
-
 // checkpoint has every machine write what has changed, and waits for it.
 func (n *Node) checkpoint(ctx context.Context) {
 	for _, g := range n.all() {
 		done := make(chan error, 1)
 		var task func(Machine)
 		task = func(m Machine) {
-			if p, ok := m.(checkpointPreparer); ok && p.PrepareCheckpoint() {
+			if m != nil && m.PrepareCheckpoint() {
 				g.apply.put(work{task: task}) // queue the task again, so that waiting entries are applied first
 			} else if m == nil || !m.Checkpoint(func(err error) { done <- err }) {
 				done <- nil

@@ -25,13 +25,6 @@ const (
 	sharingShare = 20
 )
 
-// sharer is an optional interface of Machine.
-type sharer interface {
-	// Sharing estimates how many times Live counts the average byte, as of the newest checkpoint. It
-	// may be slow. Safe from any goroutine.
-	Sharing(ctx context.Context) (float64, error)
-}
-
 // sharing is the last result of a group's Sharing.
 type sharing struct {
 	factor  float64
@@ -141,13 +134,12 @@ func (k *keeper) measureSharing(ctx context.Context) {
 		k.sharing = map[uint64]sharing{}
 	}
 	for _, g := range k.n.replicas() {
-		m, ok := g.machine.(sharer)
 		durable, _ := g.machine.Durable()
 		began := k.n.mono()
-		if last := k.sharing[g.id]; !ok || durable == last.durable || began < last.due {
+		if last := k.sharing[g.id]; durable == last.durable || began < last.due {
 			continue
 		}
-		factor, err := m.Sharing(ctx)
+		factor, err := g.machine.Sharing(ctx)
 		k.n.warn("cannot count the message bodies that several queues share", err)
 		k.sharing[g.id] = sharing{factor, durable, began + sharingShare*(k.n.mono()-began)}
 	}

@@ -65,7 +65,9 @@ type reclaimRig struct {
 	streamGap bool
 }
 
-func (r *reclaimRig) HasIntactStreams() bool { return !r.streamGap }
+func (r *reclaimRig) Replaces(_, _ uint64) bool { return true }
+func (r *reclaimRig) PrepareCheckpoint() bool   { return false }
+func (r *reclaimRig) HasIntactStreams() bool    { return !r.streamGap }
 
 func (r *reclaimRig) Live(_, _ uint64) (references int, bytes int64) {
 	if r.onLive != nil {
@@ -139,7 +141,7 @@ func (r *reclaimRig) play(tasks int) {
 
 func TestASegmentIsDroppedOnlyIfNothingNeedsIt(t *testing.T) {
 	type rig = *reclaimRig
-	pin := func(r rig) { r.n.Pin(1, r.last) }
+	pin := func(r rig) { r.n.pin(1, r.last) }
 	gapAfter := func(first uint64, free int64) func(rig) {
 		return func(r rig) {
 			r.streamGap = true
@@ -332,3 +334,6 @@ func TestAMissingBodyIsAnErrorOnlyAfterTheReplay(t *testing.T) {
 		})
 	}
 }
+
+// Pin is pin, for the tests outside the package.
+func (n *Node) Pin(group, index uint64) (release func()) { return n.pin(group, index) }

@@ -89,7 +89,7 @@ func (g *Group) unregisterIfCutOff(gone uint64) {
 // askRegistration sends NodeUp to the leader, if there is one and it is needed.
 func (g *Group) askRegistration() {
 	hasData := !g.blank && g.members.member(g.env.self)
-	usesFeed := g.remote() && g.wanted && g.apply.feed.feeder != nil
+	usesFeed := g.remote() && g.wanted
 	// A candidate that cannot store its vote ignores the leader of the earlier term. Unless it asks all members, its former
 	// registration stays, and its sessions keep their deliveries until the disk recovers.
 	asksAll := g.leader == 0 && g.env.diskWatchdog.blocksWrites(uint64(g.env.opts.ElectionTicks))
@@ -105,7 +105,7 @@ func (g *Group) askRegistration() {
 	g.me.asked = true
 	g.me.askedAt = g.ticks
 	g.me.askedDown = g.me.down
-	nodeUp := g.env.opts.Codec.NodeUp(g.env.self, g.me.nonce)
+	nodeUp := g.env.opts.Codec.NodeUp(g.id, g.env.self, g.me.nonce)
 	if !asksAll {
 		g.sendControl(nodeUp)
 		return
@@ -141,7 +141,6 @@ func (g *Group) registration(index, term uint64, me registered) {
 	switch {
 	case me.nonce == g.me.nonce && g.me.incarnation == 0:
 		g.me.incarnation = me.incarnation
-		g.loss.registered = true
 		g.flight = nil
 		g.me.fedAt = g.ticks
 		if g.remote() {

@@ -11,15 +11,6 @@ import (
 // to survive a loss of power. Replicas acknowledge a relaxed entry before they sync it, as in the
 // memory class. They sync all other entries first.
 
-// Relaxer is an optional interface of Machine, for the confirmed class. It needs the Codec's
-// functions for relaxed entries.
-type Relaxer interface {
-	// Relaxes reports whether the group has the confirmed class, and whether its next entry may be
-	// relaxed. Applying commands from SubmitRelaxed must not make it unsafe to relax later entries,
-	// because the leader does not ask again in between.
-	Relaxes() (class, now bool)
-}
-
 // SubmitRelaxed is Submit, or with later SubmitLater, for commands whose results need not survive a
 // loss of power. A group of the confirmed class may apply them before they are synced.
 func (g *Group) SubmitRelaxed(commands []byte, n int, later bool) error {
@@ -74,12 +65,6 @@ type lossWatch struct {
 	doubted    uint64 // the newest term of which a replica may have lost entries; 0 for none
 	applied    uint64 // the newest term whose LeaderUp this process has applied
 	handedOver uint64 // the newest term whose leader has transferred its leadership to this node
-	// silentVote is the newest term in which this node got a vote from a version that states no doubts.
-	// Such a version has told every member of its doubt, but perhaps only an earlier process of this node.
-	silentVote uint64
-	// registered is set once this process has registered. Its NodeUp was a synced entry under some
-	// leader, so any loss that only an earlier process knew of has been reported.
-	registered bool
 }
 
 // pending reports whether a replica may have lost entries of some term, and this process has
@@ -97,10 +82,7 @@ func (w *lossWatch) stateDoubt(responses []*pb.Message) {
 
 // takeVote records the doubt that a peer's vote states.
 func (w *lossWatch) takeVote(m *pb.Message) {
-	doubted, size := binary.Uvarint(m.GetContext())
-	if size <= 0 {
-		w.silentVote = max(w.silentVote, m.GetTerm())
-	}
+	doubted, _ := binary.Uvarint(m.GetContext())
 	w.doubted = max(w.doubted, doubted)
 }
 
@@ -110,5 +92,5 @@ func (g *Group) mayHaveLost() bool {
 	if w.handedOver != 0 && w.handedOver == w.applied && w.handedOver+1 == g.term && !g.lostEntries() {
 		return false // this node has the whole log of the previous leader
 	}
-	return w.pending() || (w.silentVote >= g.term && !w.registered)
+	return w.pending()
 }

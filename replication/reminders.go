@@ -113,7 +113,7 @@ func (n *Node) blank() bool {
 // tookPart reports whether a peer is known to have had data of this cluster.
 func (n *Node) tookPart(peer uint64) bool {
 	n.mu.Lock()
-	_, emptied := n.emptiedAt[peer]
+	emptied := n.emptied[peer]
 	n.mu.Unlock()
 	return emptied || n.wasRegistered(peer)
 }

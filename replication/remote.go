@@ -14,8 +14,7 @@ import (
 // status. Submit, Control, Replay and Committed work as on a follower.
 
 const (
-	// remoteFlag marks the group id of the frames below. Older releases close the connection on a
-	// frame of an unknown kind, but ignore a frame for an unknown group.
+	// remoteFlag marks the group id of the frames below.
 	remoteFlag = 1 << 62
 	// bulletinTicks is the interval of bulletins to registered nodes, and of their feed requests.
 	bulletinTicks = 5

@@ -2,7 +2,6 @@ package replication
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -72,7 +71,13 @@ func (m *scriptedMachine) Relaxes() (class, now bool)         { return m.relaxes
 func (m *scriptedMachine) Gather([]uint64)                    {}
 func (m *scriptedMachine) Gathered() []uint64                 { return nil }
 func (m *scriptedMachine) Effects(uint64, bool) (_, _ []byte) { return nil, nil }
+func (m *scriptedMachine) PrepareCheckpoint() bool            { return false }
+func (m *scriptedMachine) MovedBytes() int64                  { return 0 }
+func (m *scriptedMachine) Replaces(_, _ uint64) bool          { return true }
+func (m *scriptedMachine) HasIntactStreams() bool             { return true }
 func (m *scriptedMachine) Mute(bool)                          {}
+
+func (m *scriptedMachine) Sharing(context.Context) (float64, error) { return 1, nil }
 
 func (m *scriptedMachine) Deliver(effects, _ []byte) error {
 	return m.attempt("Deliver", func() { m.note("delivered", effects) })
@@ -112,7 +117,7 @@ func (m *scriptedMachine) Stage(_ context.Context, from io.Reader) (index, term 
 	text, err := io.ReadAll(from)
 	r := reader{b: text}
 	index, term, m.stagedConf = r.uvarint(), r.uvarint(), r.bytes()
-	return index, term, m.stagedConf, cmp.Or(err, r.end(), m.attempt("Stage", func() {}))
+	return index, term, m.stagedConf, errors.Join(err, r.end(), m.attempt("Stage", func() {}))
 }
 
 type scriptedSnapshot struct {
@@ -124,6 +129,7 @@ type scriptedSnapshot struct {
 func (s scriptedSnapshot) Index() uint64                         { return s.index }
 func (s scriptedSnapshot) Term() uint64                          { return s.term }
 func (s scriptedSnapshot) Conf() []byte                          { return s.conf }
+func (s scriptedSnapshot) Retained() int64                       { return 0 }
 func (s scriptedSnapshot) Close() error                          { return nil }
 func (s scriptedSnapshot) WriteWhole(w io.Writer) (int64, error) { return s.WriteTo(w) }
 

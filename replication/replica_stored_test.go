@@ -91,7 +91,7 @@ func (r *replica) options() Options {
 			AppendHeader: func(b []byte, _ int64) []byte { return b },
 			AppendBatch:  func(b []byte, _, _, _ uint64, commands []byte) []byte { return append(b, commands...) },
 			LeaderUp:     func(_, _ uint64) []byte { return command("LeaderUp") },
-			NodeUp:       func(_, _ uint64) []byte { return command("NodeUp") },
+			NodeUp:       func(_, _, _ uint64) []byte { return command("NodeUp") },
 			NodeDown:     func(node, _ uint64) []byte { return command(facts.Named("NodeDown", node)) },
 			Tick:         func() []byte { return command("Tick") },
 			PossibleLoss: func() []byte { return command("PossibleLoss") },

@@ -30,7 +30,7 @@ type replica struct {
 	disk   storedReplica
 
 	self    uint64
-	cluster map[uint64]*replica // the nodes that answer requests; nil for an older release
+	cluster map[uint64]*replica // the nodes that answer requests; nil for one that knows no request
 	sender  uint64              // of the next messages
 	paused  bool                // the apply goroutine does not run
 	cut     atomic.Bool         // no frame can be sent
@@ -82,7 +82,7 @@ func (r *replica) direct(word string, v facts.Value) bool {
 	case "peer": // its id and its own situation, with "+" between the words
 		id, script, _ := strings.Cut(strings.ReplaceAll(string(v), "+", " "), " ")
 		playReplica(r.t, facts.Value(id).Number(), r.cluster, script)
-	case "old-peer":
+	case "mute-peer":
 		r.cluster[v.Number()] = nil
 	case "pause", "resume":
 		r.paused = word == "pause"

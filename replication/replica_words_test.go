@@ -38,8 +38,6 @@ func (r *replica) setGroup(word string, v facts.Value) bool {
 		r.rebuilding = true
 	case "receiving":
 		r.snapshots.begin(nil)
-	case "no-feeder":
-		r.apply.feed.feeder = nil
 	case "leaderless": // for so many ticks
 		r.contact = int(v.Number())
 	case "fails":
@@ -107,7 +105,7 @@ func (r *replica) setNode(word string, v facts.Value) bool {
 	case "disk-full":
 		r.n.diskWatchdog.fullTicks.Store(v.Number())
 	case "refused":
-		r.env.refusalBy = func(uint64) string { return map[facts.Value]string{"emptied": lostData, "stranger": notMember}[v] }
+		r.env.refusalBy = func(uint64) string { return map[facts.Value]string{"stranger": notMember}[v] }
 	case "connected":
 		r.n.connected(v.Number())
 	case "hung-up":
@@ -117,7 +115,7 @@ func (r *replica) setNode(word string, v facts.Value) bool {
 	case "hello":
 		s := r.statement(v)
 		err := r.n.admit(transport.Hello{
-			From: s.from, Committed: s.numbers["commit"], Fresh: s.is["fresh"], Recovers: !s.is["old"],
+			From: s.from, Committed: s.numbers["commit"], Fresh: s.is["fresh"],
 			Cluster: facts.If(!s.is["no-cluster-id"], cmp.Or(facts.If(s.is["foreign"], "theirs"), "ours")),
 		})
 		r.Returns(cmp.Or(facts.If(errors.Is(err, transport.ErrUndecided), "undecided"), facts.If(err != nil, "refused")))
@@ -225,7 +223,7 @@ func (r *replica) callKeeper(word string, v facts.Value) bool {
 	case "grown-MiB":
 		r.env.written = func() int64 { return int64(v.Number()) << 20 }
 	case "pin":
-		r.n.Pin(r.id, v.Number())
+		r.n.pin(r.id, v.Number())
 	case "repair":
 		r.n.spawn(r.keeper.repair)
 	case "reclaim":
@@ -316,7 +314,7 @@ func (r *replica) callLink(word string, v facts.Value) bool {
 		r.background(func(ctx context.Context) any {
 			e, err := l.Export(ctx)
 			r.export = e
-			return facts.If(err != nil || !e.Repeatable(), "error")
+			return facts.If(err != nil, "error")
 		})
 	case "download":
 		r.background(func(context.Context) any {

@@ -68,7 +68,7 @@ func bare(self uint64) (*Group, *sink) {
 				return append(append(b, byte(node), byte(incarnation), byte(seq)), commands...)
 			},
 			LeaderUp: func(_, _ uint64) []byte { return []byte("up") },
-			NodeUp:   func(_, _ uint64) []byte { return []byte("me") },
+			NodeUp:   func(_, _, _ uint64) []byte { return []byte("me") },
 			NodeDown: func(node, _ uint64) []byte { return []byte{'-', byte(node)} },
 			Tick:     func() []byte { return []byte("t") },
 		},
@@ -558,6 +558,7 @@ type fakeSnapshot uint64
 func (c fakeSnapshot) Index() uint64                       { return uint64(c) }
 func (c fakeSnapshot) Term() uint64                        { return 1 }
 func (c fakeSnapshot) Conf() []byte                        { return nil }
+func (c fakeSnapshot) Retained() int64                     { return 0 }
 func (c fakeSnapshot) Close() error                        { return nil }
 func (c fakeSnapshot) WriteTo(io.Writer) (int64, error)    { return 0, nil }
 func (c fakeSnapshot) WriteWhole(io.Writer) (int64, error) { return 0, nil }

@@ -353,7 +353,7 @@ func (g *Group) installed(r *report) {
 	g.changedAt = r.installed.GetIndex()
 	g.bulletin = nil
 	g.logger.Info("a snapshot was installed", "index", r.installed.GetIndex())
-	if g.me.incarnation != 0 && m.learner(g.env.self) && !g.system() && g.apply.feed.feeder != nil {
+	if g.me.incarnation != 0 && m.learner(g.env.self) && !g.system() {
 		g.requestFeed(true)
 		return
 	}

@@ -31,7 +31,7 @@ const (
 
 // Incoming describes the snapshot that a replica needs. It is zero if there is none.
 type Incoming struct {
-	Bytes    int64     // 0 if the leader runs an older release
+	Bytes    int64     // of the whole snapshot
 	Received int64     // so far
 	Since    time.Time // when the transfer began
 	Lacking  int64     // if positive, the snapshot is refused until so many more bytes are free
@@ -153,7 +153,7 @@ func (e outgrown) Unwrap() error { return e.error }
 // entry and all earlier ones, and this node cannot be elected. It keeps its term, its vote and the
 // position of its log's end, so it votes exactly as before.
 func (g *Group) yieldTo(m *pb.Message) {
-	if g.err != nil || g.system() || g.remote() || g.apply.feed.feeder == nil || m.GetTerm() != g.term {
+	if g.err != nil || g.system() || g.remote() || m.GetTerm() != g.term {
 		return
 	}
 	meta := m.GetSnapshot().GetMetadata()

@@ -84,15 +84,7 @@ func TestOnlyMembersAndTheNodesThatTheyNameAreAdmitted(t *testing.T) {
 	})
 }
 
-// A release without amnesia would vote at once.
-func TestAnEmptiedVoterOfAnOlderReleaseIsRefused(t *testing.T) {
-	decide(t, "%", "", facts.Table{
-		"hello=fresh+old":          "(ok)",
-		"registered=2 hello=old":   "(ok)",
-		"registered=2 hello=fresh": "(ok)",
-		"registered=2 hello=fresh+old wait=999ms hello=fresh+old": "(undecided) (undecided)",
-		"registered=2 hello=fresh+old wait=1s hello=fresh+old":    "(undecided) (refused)",
-		"voters=1,3 learners=2 registered=2 hello=fresh+old":      "(ok)",
-		"standby registered=2 hello=fresh+old":                    "(ok)",
-	})
+// Its groups remind it of its loss, so it does not vote.
+func TestAnEmptiedVoterIsAdmitted(t *testing.T) {
+	decide(t, "%", "", facts.Table{"registered=2 hello=fresh": "(ok)"})
 }

@@ -35,8 +35,7 @@ type forward struct {
 	incarnation, seq uint64
 	commands         []byte
 	roomy            []byte // the buffer of commands with its headroom, if it may become an entry; otherwise nil
-	// relaxed is set if all commands came from SubmitRelaxed. Older versions cannot decode it, so it
-	// is set only in a group of the confirmed class.
+	// relaxed is set if all commands came from SubmitRelaxed. It is set only in a group of the confirmed class.
 	relaxed bool
 }
 

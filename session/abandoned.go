@@ -1,9 +1,6 @@
 package session
 
-import (
-	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
-)
+import "github.com/understudy-mq/understudy/core/entry"
 
 // Abandoner is an optional interface of an Endpoint. With it, the deliveries of a named session count
 // as failed when the client's side ends the connection, as those of an anonymous session do.
@@ -17,7 +14,7 @@ type Abandoner interface {
 func (s *Session) isAbandoned() bool {
 	e, ok := s.endpoint.(Abandoner)
 	lasts := s.exact != nil || (s.grant.Named && s.grant.Expiry > 0)
-	return ok && lasts && e.Abandoned() && s.reaches(feature.AbandonedDeliveries)
+	return ok && lasts && e.Abandoned()
 }
 
 // reportUnanswered reports a connection that lost its session to another one, and never answered. Its

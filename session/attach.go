@@ -6,12 +6,14 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/ticket"
 	"github.com/understudy-mq/understudy/session/auth"
@@ -24,8 +26,6 @@ type Attach struct {
 	Connection string        // display name: "peer -> local"
 	Properties message.Table // the client's properties, which may name a session (Request)
 	ClientID   string        // container-id of AMQP 1.0, "" for AMQP 0-9-1
-	// Level is the feature level that the endpoint's commands need; 0 if every version reads them.
-	Level uint64
 	// Own marks the broker's own session, which has no permission checks, counts or limits.
 	Own bool
 	// Part requests a named session for a part of a connection, regardless of properties and
@@ -68,11 +68,10 @@ type Grant struct {
 	Address      string // unique and stable across attachments; names are derived from it
 	InFlight     int    // unsettled deliveries
 	Released     int    // deliveries taken away because they failed too often
-	Identified   bool   // Attach.Client is registered (needs feature.ClientIdentity); anonymous sessions set it too
 }
 
-// Connect is Attach for a client's connection, subject to Options.Admit. With a Previewer it may
-// return before the state machine has the session.
+// Connect is Attach for a client's connection, subject to Options.Admit. It may return
+// before the state machine has the session.
 func (b *Broker) Connect(ctx context.Context, a Attach, e Endpoint) (*Session, error) {
 	if err := b.admit(ctx, &a); err != nil {
 		return nil, err
@@ -96,11 +95,11 @@ func (b *Broker) attach(ctx context.Context, a Attach, e Endpoint, client bool) 
 		return nil, err
 	}
 	s := b.newSession(a, e, home, g)
-	if err := b.chooseExact(ctx, a, s); err != nil {
+	if err := s.chooseExact(a); err != nil {
 		return nil, err
 	}
 	if a.Lease != nil {
-		if err := b.useLease(ctx, s, a.Lease); err != nil {
+		if err := b.useLease(s, a.Lease); err != nil {
 			return nil, err
 		}
 	}
@@ -117,6 +116,7 @@ func (b *Broker) attach(ctx context.Context, a Attach, e Endpoint, client bool) 
 		}
 	}()
 	if err := b.attachSession(ctx, a, s, client); err != nil {
+		s.handBack()
 		return nil, err
 	}
 	attached = true
@@ -165,8 +165,7 @@ func (b *Broker) locate(ctx context.Context, a Attach) (home Home, g *group, err
 	return home, g, nil
 }
 
-// awaitGroup returns nil once the group may serve the vhost, the node is registered in it, and its
-// feature level is high enough for the endpoint.
+// awaitGroup returns nil once the group may serve the vhost, and the node is registered in it.
 func (b *Broker) awaitGroup(ctx context.Context, a Attach, group uint64) error {
 	if exact := a.Exact != nil && a.Exact.Unprotected == ""; b.o.AdmitDirect != nil && !exact && !a.Own {
 		if err := b.o.AdmitDirect(ctx, group); err != nil {
@@ -183,7 +182,7 @@ func (b *Broker) awaitGroup(ctx context.Context, a Attach, group uint64) error {
 			return unavailable(err)
 		}
 	}
-	return b.awaitLevel(ctx, group, a.Level)
+	return nil
 }
 
 // newSession returns a session that has neither permissions nor an id yet.
@@ -198,7 +197,6 @@ func (b *Broker) newSession(a Attach, e Endpoint, home Home, g *group) *Session 
 		homeOf:     b.o.VhostHome,
 		denied:     b.o.DeniedTo,
 		trace:      b.o.Trace,
-		level:      b.o.Level,
 		reports:    b.o.Reports,
 		published:  a.Published,
 		links:      a.Client != nil && a.Client.Links,
@@ -221,16 +219,20 @@ func (b *Broker) newSession(a Attach, e Endpoint, home Home, g *group) *Session 
 // submitAttach attaches s in the state machine, early if possible. It then makes the checks that
 // need an attached session.
 func (b *Broker) submitAttach(ctx context.Context, a Attach, s *Session, cmd entry.Attach, client bool) error {
+	if err := b.inherit(s, cmd.Key); err != nil {
+		return err
+	}
 	unreadable, err := b.unreadable(s, cmd.Key)
 	if err != nil {
 		return err
 	}
-	full := &entry.AttachOwned{AttachClient: *s.identify(a, cmd), Owner: s.owner(), Unreadable: unreadable}
+	full := &entry.AttachOwned{AttachClient: identify(a, cmd), Owner: s.owner(), Unreadable: unreadable}
 	if err := s.checkAttachGrowth(full, a.Subscriber); err != nil {
 		return err
 	}
 	if client {
 		s.allowRelaxed(&a)
+		s.mayKeepQueues = a.Protocol == entry.ProtocolAMQP091 && cmd.Expiry == 0
 	}
 	early := client && a.Protocol == 0 && s.group.attachEarly(full, s)
 	if !early {
@@ -272,6 +274,7 @@ func (b *Broker) attachCommand(a Attach, s *Session) (entry.Attach, error) {
 	if a.Subscriber != nil {
 		return b.subscriberCommand(a, s, cmd)
 	}
+	cmd.Title = s.titleOf(&a)
 	r, err := Request{Dedup: DedupOff}, error(nil)
 	if a.Part != nil {
 		r.Key = a.Part.Key
@@ -291,6 +294,9 @@ func (b *Broker) attachCommand(a Attach, s *Session) (entry.Attach, error) {
 	}
 	r.Expiry = b.cappedExpiry(a, r.Expiry)
 	s.dedup = newRecogniser(&r)
+	if s.dedup != nil {
+		s.dedup.stomp = a.Protocol == entry.ProtocolSTOMP
+	}
 	s.resends = newResends(&r, a.Properties)
 	s.grant = Grant{Named: true, Expiry: r.Expiry, KeepInFlight: r.KeepInFlight, KeepNumbers: r.KeepNumbers}
 	cmd.Key = r.Key
@@ -302,6 +308,15 @@ func (b *Broker) attachCommand(a Attach, s *Session) (entry.Attach, error) {
 	cmd.SessionsMax = b.sessionsMax.Load()
 	cmd.Address = rand.Text()
 	return cmd, nil
+}
+
+// titleOf returns the client's own name for a connection, or "" if the log cannot have it yet.
+func (s *Session) titleOf(a *Attach) string {
+	title := cmp.Or(a.ClientID, ConnectionName(a.Properties))
+	if title == "" || !feature.ConnectionTitles.In(s.group.o.Level(s.home.Group)) {
+		return ""
+	}
+	return strings.ToValidUTF8(title[:min(len(title), connectionNameMax)], "")
 }
 
 // policyOf returns the session policy of a connection, and logs a policy whose pattern reached the
@@ -439,7 +454,7 @@ func (g *group) attached(event *Event) {
 	s.id = e.Session
 	s.epoch = e.Epoch
 	if s.disconnected { // the session was expelled under its provisional id, which the state machine ignores
-		go g.insist(g.registration, entry.Append(nil, &entry.Detach{Ref: s.ref(0)}))
+		go g.insist(g.registration, entry.Append(nil, s.lastCommand()))
 	}
 	try.answer <- nil
 }

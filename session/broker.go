@@ -25,14 +25,10 @@ type Stats struct{ Attached atomic.Uint64 }
 
 // New returns a Broker. A group accepts sessions once Registered is called for it.
 func New(o Options) *Broker {
-	b := &Broker{o: o, usage: newUsage(&o)}
-	b.o.ensureDefaults()
+	o.ensureDefaults()
+	b := &Broker{o: o, usage: &usage{elsewhere: o.OwnedElsewhere, byPrincipal: map[string]*used{}}}
 	b.SetLimits(b.o.ExpiryMax, b.o.SessionsMax)
-	groups := map[uint64]*group{}
-	for id, s := range o.Submit {
-		groups[id] = b.newGroup(id, s, o.Contents[id])
-	}
-	b.groups.Store(&groups)
+	b.groups.Store(&map[uint64]*group{})
 	return b
 }
 
@@ -42,7 +38,7 @@ func (b *Broker) SetLimits(expiryMax, sessionsMax uint32) {
 	b.sessionsMax.Store(sessionsMax)
 }
 
-// AddGroup adds a data group that the cluster has gained. Calls must not overlap.
+// AddGroup adds a data group. Calls must not overlap.
 func (b *Broker) AddGroup(id uint64, s Submitter, c Contents) {
 	groups := maps.Clone(*b.groups.Load())
 	groups[id] = b.newGroup(id, s, c)

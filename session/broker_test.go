@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -48,6 +49,26 @@ func (f *fakeGroup) SubmitLater(b []byte, n int) error {
 	return f.Submit(b, n)
 }
 
+func (f *fakeGroup) SubmitJoined(pieces [][]byte, n int) error {
+	return f.Submit(slices.Concat(pieces...), n)
+}
+
+func (f *fakeGroup) SubmitRelaxed(b []byte, n int, later bool) error {
+	if later {
+		return f.SubmitLater(b, n)
+	}
+	return f.Submit(b, n)
+}
+
+// Preview makes every reply come from the log.
+func (*fakeGroup) Preview(core.PreviewRequest) core.Preview { return core.Preview{} }
+
+func (*fakeGroup) Remote() bool { return false }
+
+func (*fakeGroup) FetchContents([]message.Part) ([][]byte, error) { return nil, errors.ErrUnsupported }
+
+func (*fakeGroup) Has(Stored) bool { return false }
+
 func (f *fakeGroup) last() entry.Command {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -70,9 +91,10 @@ func (f *fakeEndpoint) Ending() bool     { return f.ending }
 
 func newBroker(f *fakeGroup) *Broker {
 	b := New(Options{
-		Node: 7, Submit: map[uint64]Submitter{1: f}, Contents: map[uint64]Contents{1: f},
+		Node:      7,
 		VhostHome: func(v string) (Home, bool) { return Home{Group: 1}, v == "/" },
 	})
+	b.AddGroup(1, f, f)
 	b.Registered(1, 1)
 	return b
 }
@@ -104,8 +126,8 @@ func TestAttachIsAnsweredOnceApplied(t *testing.T) {
 	f := &fakeGroup{}
 	b := newBroker(f)
 	s := attach(t, b, f, &fakeEndpoint{}, 11)
-	if s.ID() != 11 || s.Epoch() != 3 {
-		t.Fatalf("attached as %d epoch %d", s.ID(), s.Epoch())
+	if s.ID() != 11 || s.epoch != 3 {
+		t.Fatalf("attached as %d epoch %d", s.ID(), s.epoch)
 	}
 }
 
@@ -379,7 +401,7 @@ func TestPublishAllocatesNothing(t *testing.T) {
 	}
 }
 
-type discard struct{}
+type discard struct{ Submitter }
 
 func (discard) Submit([]byte, int) error { return nil }
 

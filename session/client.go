@@ -5,11 +5,10 @@ import (
 	"encoding/base64"
 
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 )
 
-// Client registers a session's Attach.ClientID in the state machine, if the feature level allows it
-// (Grant.Identified). An id that is in use is refused with core.CodePreconditionFailed.
+// Client registers a session's Attach.ClientID in the state machine. An id that is in use is
+// refused with core.CodePreconditionFailed.
 type Client struct {
 	// Links means that each consumer has its own channel, and that the endpoint closes a channel
 	// after a refusal. A revoked read permission then ends only those channels.
@@ -28,12 +27,10 @@ func ClientDigest(id string) string {
 	return base64.RawURLEncoding.EncodeToString(sum[:16])
 }
 
-// identify returns the command that attaches session s, with its client id if the feature level
-// supports that.
-func (s *Session) identify(a Attach, cmd entry.Attach) *entry.AttachClient {
-	x := &entry.AttachClient{Attach: cmd}
-	s.grant.Identified = a.Client != nil && s.reaches(feature.ClientIdentity)
-	if s.grant.Identified {
+// identify returns the command that attaches a session, with its client id if a.Client asks for that.
+func identify(a Attach, cmd entry.Attach) entry.AttachClient {
+	x := entry.AttachClient{Attach: cmd}
+	if a.Client != nil {
 		x.ClientID = ClientDigest(a.ClientID)
 		x.Sole = a.Client.Sole
 		x.Parent = a.Client.Parent
@@ -41,8 +38,7 @@ func (s *Session) identify(a Attach, cmd entry.Attach) *entry.AttachClient {
 	return x
 }
 
-// encodeAttach encodes x as the oldest kind of attach command that has all of its non-zero fields.
-// Every feature level can read a plain Attach.
+// encodeAttach encodes x as the shortest kind of attach command that has all of its non-zero fields.
 func (s *Session) encodeAttach(x *entry.AttachOwned) []byte {
 	switch {
 	case s.exact != nil: // x is a part of this command
@@ -58,15 +54,9 @@ func (s *Session) encodeAttach(x *entry.AttachOwned) []byte {
 }
 
 // setProtocol tells the state machine the protocol of an MQTT or STOMP client, with the session's
-// next flush. Without feature.ProtocolCounters, the client's traffic is counted as AMQP.
+// next flush.
 func (s *Session) setProtocol(p entry.Protocol) {
-	if p == 0 {
-		return
+	if p != 0 {
+		s.appendCommand(&entry.SetProtocol{Protocol: p})
 	}
-	if s.level != nil {
-		if level, _ := s.level(s.home.Group); !feature.ProtocolCounters.In(level) {
-			return
-		}
-	}
-	s.appendCommand(&entry.SetProtocol{Protocol: p})
 }

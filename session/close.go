@@ -16,6 +16,7 @@ func (s *Session) End() { s.leave(&entry.End{}, nil) }
 // Detach reports that the session's connection is lost. No events follow.
 func (s *Session) Detach() {
 	if s.detachDeferred {
+		s.finishWriting()
 		s.releaseWithheld(func(uint16) bool { return true })
 		return
 	}
@@ -65,18 +66,16 @@ func (s *Session) leave(cmd entry.Addressed, applied chan *Error) bool {
 		return false
 	}
 	defer s.release()
+	s.finishWriting()
 	if s.willRevoked.Load() {
 		s.Do(&entry.SubscriberUpdate{CancelWill: true})
 	}
 	s.reportUnreadable(cmd)
+	s.reportRevoked()
 	if s.isAbandoned() {
 		s.appendCommand(&entry.Abandoned{})
 	}
 	s.Do(cmd)
-	if end := s.endOfDeletedUser(); end != nil {
-		s.buf = entry.Append(s.buf, end)
-		s.n++
-	}
 	if s.Flush() != nil { // the other commands are lost, but the end of the attachment must not be
 		go s.group.insist(registration, entry.Append(nil, cmd))
 	}

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/understudy-mq/understudy/core"
@@ -12,6 +13,7 @@ import (
 type consumers struct {
 	mu        sync.Mutex
 	byChannel map[uint16]map[string]*consumer // by channel and tag
+	refused   map[uint16]bool                 // the open channels that were refused because a consumer lost its permission
 	searches  uint64                          // number of searches for revoked consumers that have begun
 	cleared   auth.Revision                   // the last revision of the permissions that revoked no consumer
 }
@@ -133,8 +135,26 @@ func (l *consumers) refusals(revoked []revocation, refused map[uint16]bool) (lis
 		c := x.consumer
 		if !refused[c.channel] && l.byChannel[c.channel][c.tag] == c {
 			refused[c.channel] = true
+			if l.refused == nil {
+				l.refused = map[uint16]bool{}
+			}
+			l.refused[c.channel] = true
 			list = append(list, Event{Kind: core.EffectRefused, Channel: c.channel, Code: core.CodeAccessRefused, Text: x.text})
 		}
 	}
 	return list
+}
+
+// takeRefused returns the matching channels for which refusals has returned a refusal, and forgets them.
+func (l *consumers) takeRefused(match func(channel uint16) bool) (channels []uint16) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for channel := range l.refused {
+		if match(channel) {
+			channels = append(channels, channel)
+			delete(l.refused, channel)
+		}
+	}
+	slices.Sort(channels)
+	return channels
 }

@@ -11,14 +11,6 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// Fetcher is an optional interface of Contents, for a group whose messages may be on other nodes.
-type Fetcher interface {
-	// Remote reports whether each call of Content takes a round trip at present.
-	Remote() bool
-	// FetchContents reads contents[0], and as many of the following elements as it can.
-	FetchContents(contents []message.Part) ([][]byte, error)
-}
-
 // Limits on the message bodies that are fetched in advance from other nodes. Reaching them only
 // costs a session more round trips.
 const (
@@ -51,7 +43,7 @@ func (s *Session) Expect(events []Event) {
 	for i := 0; s.resends != nil && i < len(events); i++ {
 		s.resends.noteDelivery(&events[i], events[i].Record) // Content notes those without a record
 	}
-	if f := s.group.fetcher; f == nil || !f.Remote() {
+	if !s.group.contents.Remote() {
 		return
 	}
 	a := &s.ahead
@@ -94,7 +86,7 @@ func (s *Session) Content(e *Event) (record []byte, parts [][]byte, err error) {
 
 func (s *Session) content(c message.Part) ([]byte, error) {
 	g, a := s.group, &s.ahead
-	if g.fetcher == nil || !g.fetcher.Remote() {
+	if !g.contents.Remote() {
 		return g.contents.Content(c.Loc, c.Size)
 	}
 	a.mu.Lock()
@@ -119,7 +111,7 @@ func (s *Session) content(c message.Part) ([]byte, error) {
 	}
 	g.readAhead.Add(reserved)
 	defer g.readAhead.Add(-reserved)
-	list, err := a.fetch(g.fetcher, batch)
+	list, err := a.fetch(g.contents, batch)
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +121,7 @@ func (s *Session) content(c message.Part) ([]byte, error) {
 
 // fetch reads messages from another node's replica. It releases a.mu meanwhile, because that may
 // take seconds.
-func (a *readAhead) fetch(from Fetcher, batch []message.Part) ([][]byte, error) {
+func (a *readAhead) fetch(from Contents, batch []message.Part) ([][]byte, error) {
 	a.mu.Unlock()
 	defer a.mu.Lock()
 	return from.FetchContents(batch)

@@ -15,6 +15,7 @@ import (
 // remoteContents is a fake store of messages on another node. Each message begins with the low byte
 // of its position in the log.
 type remoteContents struct {
+	Contents
 	fetches int
 	gone    message.Loc
 }
@@ -45,7 +46,7 @@ func deliveries(n int, size uint32) (events []Event) {
 }
 
 func remoteSession(r *remoteContents, ahead *atomic.Int64) *Session {
-	return &Session{group: &group{o: &Options{}, fetcher: r, readAhead: ahead}}
+	return &Session{group: &group{o: &Options{}, contents: r, readAhead: ahead}}
 }
 
 func wantContent(t *testing.T, s *Session, e *Event) {

@@ -39,9 +39,9 @@ type audience struct {
 func newAudience(sessions int) *audience {
 	a := &audience{}
 	a.Broker = New(Options{
-		Submit:   map[uint64]Submitter{1: &fakeGroup{}},
 		Runnable: func() (goroutines, processors int) { return 0, 1 },
 	})
+	a.AddGroup(1, &fakeGroup{}, &fakeGroup{})
 	for range sessions {
 		a.endpoints = append(a.endpoints, &writingEndpoint{})
 		a.join("fleet", a.endpoints[len(a.endpoints)-1])

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 )
@@ -30,10 +32,17 @@ const dedupIDMax = 1024
 
 // recogniser extracts the deduplication ids from the publishes of a named session.
 type recogniser struct {
-	names     [][]byte // names of the headers that carry a dedup id
-	byMessage bool     // the message-id property also serves as a dedup id
-	bridge    bool     // the client is a bridge (see IsBridge)
-	scratch   []byte   // buffer for the properties without the dedup headers
+	names      [][]byte // names of the headers that carry a dedup id
+	byMessage  bool     // the message-id property also serves as a dedup id
+	bridge     bool     // the client is a bridge (see IsBridge)
+	presettled bool     // the client is a bridge with BridgePresettled
+	stomp      bool     // the client speaks STOMP
+	scratch    []byte   // buffer for the properties without the dedup headers
+
+	// The following fields serve addChecksum.
+	bodies         map[uint16]*xxhash.Digest // by channel, the pieces of an unfinished message
+	hash           xxhash.Digest
+	hashed, header []byte // buffers
 
 	// The following fields describe the current publish.
 	id          []byte
@@ -47,12 +56,13 @@ type recogniser struct {
 
 func newRecogniser(r *Request) *recogniser {
 	if r.bridge {
-		return &recogniser{bridge: true, names: [][]byte{[]byte(annotationDedup)}}
+		return &recogniser{bridge: true, presettled: r.presettled, names: [][]byte{[]byte(annotationDedup)}}
 	}
 	if r.Dedup == DedupOff {
 		return nil
 	}
 	d := &recogniser{byMessage: r.Dedup == DedupMessageID, names: [][]byte{[]byte(headerDedupID), []byte(annotationDedup)}}
+	d.bodies = map[uint16]*xxhash.Digest{}
 	for _, name := range r.DedupHeaders {
 		d.names = append(d.names, []byte(name))
 	}

@@ -29,5 +29,5 @@
 // and Content are safe from others. Events is called from the group's apply goroutine and must not
 // block. DESIGN.md gives the order of the locks.
 //
-// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
+// Not a supported API: the exported names exist for Understudy's own use, and may change.
 package session

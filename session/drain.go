@@ -6,15 +6,10 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 )
 
-const (
-	// drainBarrier is the number of a drain's barriers. Those of early answers count from 1.
-	drainBarrier = math.MaxUint64
-	// assumedCommitTime replaces a barrier in a group whose feature level has none.
-	assumedCommitTime = 250 * time.Millisecond
-)
+// drainBarrier is the number of a drain's barriers. Those of early answers count from 1.
+const drainBarrier = math.MaxUint64
 
 // Jobs describes the deliveries that a client may still be working on.
 type Jobs struct {
@@ -23,33 +18,20 @@ type Jobs struct {
 }
 
 // Drain is a command method that submits an entry.Drain. The channel gets the answer, or is closed if
-// the attachment ends first. Without feature.Drain nothing is paused, and the channel is closed.
+// the attachment ends first.
 func (s *Session) Drain(pause entry.DrainPause) <-chan Jobs {
-	answer := make(chan Jobs, 1)
-	if s.reaches(feature.Drain) {
-		s.askForDrain(&entry.Drain{Pause: pause}, answer)
-	} else {
-		close(answer)
-	}
-	return answer
+	return s.askForDrain(&entry.Drain{Pause: pause})
 }
 
 // Barrier is a command method. Its channel is closed once the session's earlier commands are synced and
 // applied, and the endpoint has their events, or when the attachment ends.
 func (s *Session) Barrier() <-chan Jobs {
-	answer := make(chan Jobs, 1)
-	if s.reaches(feature.Preview) {
-		s.askForDrain(&entry.Barrier{Number: drainBarrier}, answer)
-	} else {
-		_ = s.Flush() // a failure closes the endpoint
-		time.AfterFunc(assumedCommitTime, func() { close(answer) })
-	}
-	return answer
+	return s.askForDrain(&entry.Barrier{Number: drainBarrier})
 }
 
 // AwaitApplied is a command method that submits the session's commands, and waits until they are applied
 // or the attachment has ended. It returns false if they cannot be submitted, or if the connection ends
-// first. Without feature.Drain it does not wait.
+// first.
 func (s *Session) AwaitApplied() bool {
 	answer := s.Drain(entry.PauseNone) // unlike a barrier, its reply waits for no standby
 	for s.Flush() == nil {
@@ -68,7 +50,8 @@ func (s *Session) AwaitApplied() bool {
 // DeferDetach is a command method. While it is on, Detach leaves the session attached.
 func (s *Session) DeferDetach(on bool) { s.detachDeferred = on }
 
-func (s *Session) askForDrain(cmd entry.Addressed, answer chan Jobs) {
+func (s *Session) askForDrain(cmd entry.Addressed) <-chan Jobs {
+	answer := make(chan Jobs, 1)
 	g := s.group
 	g.mu.Lock()
 	attached := g.sessions[s.id] == s && !s.disconnected && s.err == nil
@@ -78,10 +61,11 @@ func (s *Session) askForDrain(cmd entry.Addressed, answer chan Jobs) {
 	g.mu.Unlock()
 	if !attached {
 		close(answer)
-		return
+		return answer
 	}
 	s.add(cmd)
 	_ = s.Flush() // a failure disconnects the session, which closes the channel
+	return answer
 }
 
 // answersDrain passes on the reply to Drain or Barrier, and reports false for any other event. g.mu is

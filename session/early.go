@@ -11,13 +11,6 @@ import (
 // This file answers the steps that change nothing durable without waiting for the log. early_log.go
 // submits their records later. DESIGN.md explains both.
 
-// Previewer is an optional interface of a Submitter. Without it, every reply comes from the log.
-type Previewer interface {
-	// Preview is core.Machine.Preview. If the result is OK, it reflects every entry that any node had
-	// applied before the call. Preview sets the request's Now, and gives up within about a second.
-	Preview(core.PreviewRequest) core.Preview
-}
-
 const (
 	// barrierBursts is the number of submits that end with a barrier, after a step that could be
 	// early. So a client that only publishes or consumes causes no barriers.
@@ -28,7 +21,6 @@ const (
 
 // early is the state of a session whose steps may be answered early.
 type early struct {
-	previewer Previewer
 	unlogged
 
 	// These belong to the goroutine that calls the command methods.
@@ -253,7 +245,7 @@ func (s *Session) answerEarly() bool {
 }
 
 func (s *Session) preview(id uint64, commands []byte) core.Preview {
-	return s.early.previewer.Preview(s.previewRequest(id, commands))
+	return s.group.submitter.Preview(s.previewRequest(id, commands))
 }
 
 func (s *Session) previewRequest(id uint64, commands []byte) core.PreviewRequest {

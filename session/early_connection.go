@@ -13,16 +13,14 @@ import (
 // attachEarly admits an anonymous client without waiting for the log, and reports whether it has.
 // Even if not, the session's later steps may be answered early.
 func (g *group) attachEarly(cmd *entry.AttachOwned, s *Session) bool {
-	previewer, ok := g.submitter.(Previewer)
-	if !ok || cmd.Key != "" || s.fragments != nil {
+	if cmd.Key != "" || s.fragments != nil {
 		return false
 	}
 	e := &early{
-		previewer: previewer,
-		channels:  map[uint16]channelUse{},
-		failed:    map[uint16]bool{},
-		holdings:  core.HoldsPlace,
-		progress:  task.NewSignal(),
+		channels: map[uint16]channelUse{},
+		failed:   map[uint16]bool{},
+		holdings: core.HoldsPlace,
+		progress: task.NewSignal(),
 	}
 	s.early = e
 	attach := &entry.AttachEarly{AttachOwned: *cmd}

@@ -29,10 +29,9 @@ func admitEarly(t *testing.T) *earlyClient {
 	c := new(earlyClient)
 	c.broker = New(Options{
 		Node:      7,
-		Submit:    map[uint64]Submitter{1: &c.log},
-		Contents:  map[uint64]Contents{1: &c.log},
 		VhostHome: func(string) (Home, bool) { return Home{Group: 1}, true },
 	})
+	c.broker.AddGroup(1, &c.log, &c.log)
 	c.broker.Registered(1, 1)
 	var err error
 	if c.Session, err = c.broker.Connect(t.Context(), Attach{Vhost: "/", User: "u"}, &c.received); err != nil {
@@ -74,7 +73,7 @@ func TestASessionThatIsExpelledBeforeItHasItsIDIsDetached(t *testing.T) {
 			synctest.Wait()
 			c.applyAttach()
 		})
-		if detach, ok := c.log.last().(*entry.Detach); !ok || detach.Session != 11 || visits != 1 {
+		if detach, ok := c.log.last().(*entry.Revoked); !ok || detach.Session != 11 || visits != 1 {
 			t.Errorf("after %d visits, the last command is %#v", visits, c.log.last())
 		}
 	})

@@ -9,7 +9,6 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/ticket"
 )
 
@@ -36,12 +35,12 @@ type Exact struct {
 	// Reauthorized is called, from any goroutine, after the user's rights may have changed. It may be nil.
 	Reauthorized func()
 
-	// Leased asks for a session of entry.AttachLeased, if the feature level has those. Name and Gone are as in that
-	// command. A new session gets its Name from the client's properties and the policies, unless Anonymous is set.
-	Leased, Gone, Anonymous bool
-	Name                    string
-	Secret                  string // of the session's Ticket
-	Role                    string // likewise; the endpoint has checked it
+	// Name and Gone are as in entry.AttachLeased. A new session gets its Name from the client's properties and the
+	// policies, unless Anonymous is set.
+	Gone, Anonymous bool
+	Name            string
+	Secret          string // of the session's Ticket
+	Role            string // likewise; the endpoint has checked it
 
 	// A successful attach sets either Unprotected, the reason why the client got another kind of session, or
 	// the other fields.
@@ -66,7 +65,7 @@ func (b *Broker) admit(ctx context.Context, a *Attach) error {
 }
 
 // chooseExact makes s an exact session if the client asks for one and can have it.
-func (b *Broker) chooseExact(ctx context.Context, a Attach, s *Session) error {
+func (s *Session) chooseExact(a Attach) error {
 	x := a.Exact
 	if x == nil {
 		return nil
@@ -74,29 +73,16 @@ func (b *Broker) chooseExact(ctx context.Context, a Attach, s *Session) error {
 	if err := printable("the id of an exact session", x.ID, 1, SessionIDMax); err != nil {
 		return &Error{Code: core.CodeNotAllowed, Text: err.Error()}
 	}
-	early := b.awaitLevel(ctx, s.home.Group, uint64(feature.ExactResume))
-	x.Leased = x.Leased && s.reaches(feature.LeasedSessions)
-	own, err := ParseRequest(a.Properties, "", NoPolicy)
-	switch {
-	case early != nil && (x.Resumes || ctx.Err() != nil):
-		return early
-	case x.Name != "" && !x.Leased:
-		return unavailable(errors.New("this node does not know the cluster's feature level yet"))
-	case s.fragments != nil:
-		x.Unprotected = "the vhost has several fragments"
-	case early != nil:
-		x.Unprotected = "the cluster's upgrade is not finalized"
-	case !x.Leased && a.Client != nil:
-		x.Unprotected = "the cluster's upgrade is not finalized"
-	case !x.Leased && (err != nil || own.Key != ""):
-		x.Unprotected = "the application asks for a named session, and the cluster or the sidecar is not upgraded"
-	}
-	if x.Unprotected == "" {
+	if s.fragments == nil {
 		s.exact = x
 		x.session = s
-	} else if x.Resumes {
+		return nil
+	}
+	x.Unprotected = "the vhost has several fragments"
+	switch {
+	case x.Resumes:
 		return &Error{Code: core.CodeNotFound, Text: "the session cannot continue: " + x.Unprotected}
-	} else if a.Client != nil { // a tunnel has no other kind of session, so its sidecar must forward the connection
+	case a.Client != nil: // a tunnel has no other kind of session, so its sidecar must forward the connection
 		return &Error{Code: core.CodeNotImplemented, Text: x.Unprotected}
 	}
 	return nil
@@ -107,9 +93,10 @@ func (b *Broker) attachExact(ctx context.Context, a Attach, s *Session) error {
 	x := s.exact
 	x.Command.Owner = s.owner()
 	x.Command.Attach = entry.Attach{Vhost: s.vhost, VhostID: s.home.ID, User: s.user, Connection: s.connection, Expiry: exactExpirySeconds}
+	x.Command.Title = s.titleOf(&a)
 	err := b.nameExact(a, s)
 	if err == nil {
-		x.Command.AttachClient = *s.identify(a, x.Command.Attach)
+		x.Command.AttachClient = identify(a, x.Command.Attach)
 		err = x.attach(ctx)
 	}
 	// A superseded process must not try again, although its refusal has the code of a temporary one.
@@ -121,7 +108,7 @@ func (b *Broker) attachExact(ctx context.Context, a Attach, s *Session) error {
 // nameExact adds the named session that a client asks for, if any, to the attach of its exact session.
 func (b *Broker) nameExact(a Attach, s *Session) error {
 	x := s.exact
-	if !x.Leased || x.Anonymous || (x.Resumes && x.Name == "") {
+	if x.Anonymous || (x.Resumes && x.Name == "") {
 		x.Name = ""
 		return nil
 	}
@@ -141,6 +128,11 @@ func (b *Broker) nameExact(a Attach, s *Session) error {
 		return nil
 	}
 	x.Command.Attach = cmd
+	if !x.Resumes {
+		if err := b.inherit(s, x.Name); err != nil {
+			return err
+		}
+	}
 	if x.Command.Unreadable, err = b.unreadable(s, x.Name); err != nil {
 		return err
 	}
@@ -152,12 +144,9 @@ func (b *Broker) nameExact(a Attach, s *Session) error {
 
 // command returns the attach.
 func (x *Exact) command() entry.Command {
-	if !x.Leased {
-		return &x.Command
-	}
 	cmd := &entry.AttachLeased{AttachExact: x.Command, Name: x.Name, Gone: x.Gone}
 	if s := x.session; s.external == nil {
-		cmd.Stub = ticket.NewStub(x.Secret, x.Role, "", nil)
+		cmd.Stub = ticket.NewStub(x.Secret, x.Role, "", s.access.UserID())
 	} else if who := s.external.lease.Identity(); who.Origin != nil && who.Expires.IsZero() {
 		cmd.Stub = ticket.NewStub(x.Secret, x.Role, who.Origin.Backend(), who.Origin.Record())
 	}
@@ -185,6 +174,10 @@ func (x *Exact) attach(ctx context.Context) error {
 	}
 	if err := s.group.attach(ctx, &cmd.AttachOwned, s); err != nil {
 		return err
+	}
+	if !x.Resumption.Leased { // the stored state can still hold a session of entry.AttachExact
+		s.End()
+		return &Error{Code: core.CodeNotFound, Text: "the session began under version 1 of the exact resume, and cannot continue: connect again"}
 	}
 	if !x.Resumption.Named {
 		s.grant.Named = false
@@ -235,8 +228,8 @@ func (x *Exact) admitChannel(h *core.ResumedChannel) *Error {
 			return &Error{Code: core.CodeAccessRefused, Text: text}
 		}
 	}
-	if guard, ok := s.reports.(ReportsGuard); ok && guard.Guards(s.home.Group) {
-		s.add(&entry.Bar{Ref: entry.Ref{Channel: h.Number}, Reports: uint8(Barred(guard, s.access, s.vhost)), Evict: true})
+	if s.reports != nil {
+		s.add(&entry.Bar{Ref: entry.Ref{Channel: h.Number}, Reports: uint8(Barred(s.reports, s.access, s.vhost)), Evict: true})
 	}
 	return nil
 }

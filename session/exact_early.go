@@ -84,8 +84,7 @@ func (x *Exact) replace(cmd entry.Addressed) entry.Addressed {
 // answer sets the reply to a step, and reports false if the step must go through the log.
 func (x *Exact) answer(step earlyStep) bool {
 	s := x.session
-	previewer, ok := s.group.submitter.(Previewer)
-	if !ok || s.err != nil || s.hasLimits() {
+	if s.err != nil || s.hasLimits() {
 		return false
 	}
 	var preview core.Preview
@@ -94,7 +93,7 @@ func (x *Exact) answer(step earlyStep) bool {
 		if len(request.Commands) > core.PreviewBytes {
 			return false
 		}
-		if preview = previewer.Preview(request); !preview.OK {
+		if preview = s.group.submitter.Preview(request); !preview.OK {
 			return false
 		}
 	}

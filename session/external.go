@@ -1,7 +1,6 @@
 package session
 
 import (
-	"context"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -9,7 +8,6 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -100,10 +98,7 @@ func sourceOf(cmd entry.Addressed) string {
 }
 
 // useLease makes s the session of an external user.
-func (b *Broker) useLease(ctx context.Context, s *Session, lease *auth.Lease) error {
-	if err := b.awaitLevel(ctx, s.home.Group, feature.ExternalUsers.Level()); err != nil {
-		return &Error{Code: core.CodeConnectionForced, Text: "external users cannot connect until the cluster's upgrade is finalized"}
-	}
+func (b *Broker) useLease(s *Session, lease *auth.Lease) error {
 	if err := lease.Check(); err != nil {
 		return ended(err)
 	}
@@ -122,7 +117,7 @@ func (s *Session) watchLease(log *slog.Logger) {
 	if s.external == nil {
 		return
 	}
-	s.external.unwatch = s.external.lease.Watch(log, func() { s.reauthorize(s.links) })
+	s.external.unwatch = s.external.lease.Watch(log, func() { s.reauthorize(s.endsByChannel()) })
 }
 
 func ended(why error) *Error {
@@ -143,11 +138,6 @@ func (s *Session) owner() string {
 func (b *Broker) unreadable(s *Session, key string) (string, error) {
 	if key == "" || s.access == nil || b.o.HeldFrom == nil {
 		return "", nil
-	}
-	if b.o.Level != nil {
-		if level, _ := b.o.Level(s.home.Group); !feature.ExternalUsers.In(level) {
-			return "", nil
-		}
 	}
 	queues, err := b.o.HeldFrom(s.vhost, s.user, s.owner(), key)
 	if err != nil {

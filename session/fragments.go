@@ -80,7 +80,7 @@ func (s *Session) fragmented() Fragmented { return Fragmented{s.vhost, s.home.ID
 // sees the other.
 func (s *Session) admitToFragment(ctx context.Context, a Attach) error {
 	clientID := ""
-	if s.grant.Identified {
+	if a.Client != nil {
 		clientID = ClientDigest(a.ClientID)
 	}
 	var refusal *Error

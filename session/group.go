@@ -15,7 +15,6 @@ type group struct {
 	o         *Options
 	submitter Submitter
 	contents  Contents
-	fetcher   Fetcher       // nil unless contents implements Fetcher
 	readAhead *atomic.Int64 // points to Broker.readAhead
 
 	mu         sync.Mutex // the apply goroutine takes it; see the lock order in DESIGN.md
@@ -42,13 +41,11 @@ type group struct {
 }
 
 func (b *Broker) newGroup(id uint64, s Submitter, c Contents) *group {
-	fetcher, _ := c.(Fetcher)
 	return &group{
 		id:        id,
 		o:         &b.o,
 		submitter: s,
 		contents:  c,
-		fetcher:   fetcher,
 		readAhead: &b.readAhead,
 		reason:    "node is starting",
 		attaching: map[uint64]*attempt{},

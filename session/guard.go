@@ -2,14 +2,12 @@ package session
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"strings"
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -90,7 +88,10 @@ func MaySeeDelayed(a *auth.Access, queue, exchange, key string) string {
 	if queue != "" {
 		return a.May(auth.Read, auth.Queue, queue)
 	}
-	return cmp.Or(a.May(auth.Read, auth.Exchange, exchange), a.MayTopic(auth.Read, exchange, key))
+	if refusal := a.May(auth.Read, auth.Exchange, exchange); refusal != "" {
+		return refusal
+	}
+	return a.MayTopic(auth.Read, exchange, key)
 }
 
 // MayEndDelay returns why a user may not cancel or release a delayed message, or "". A delayed retry
@@ -101,7 +102,10 @@ func MayEndDelay(a *auth.Access, x *entry.DelayEnd) string {
 		return text
 	}
 	if x.Release {
-		return cmp.Or(a.May(auth.Write, auth.Exchange, x.Exchange), a.MayTopic(auth.Write, x.Exchange, x.Key))
+		if refusal := a.May(auth.Write, auth.Exchange, x.Exchange); refusal != "" {
+			return refusal
+		}
+		return a.MayTopic(auth.Write, x.Exchange, x.Key)
 	}
 	return a.May(auth.Configure, auth.Exchange, x.Exchange)
 }
@@ -155,16 +159,20 @@ func (s *Session) authorizeBinding(to string, b *entry.Binding) string {
 	if text := s.access.May(auth.Write, to, b.Destination); text != "" {
 		return text
 	}
-	if text := s.access.May(auth.Read, auth.Exchange, b.Source); text != "" {
-		return text
-	}
-	return s.access.MayTopic(auth.Read, b.Source, b.Key)
+	return s.authorizeSource(b.Source, b.Key)
 }
 
-// administers reports whether the user is an administrator, and the group's feature level allows
-// the publish fields that are reserved for administrators.
+// authorizeSource returns why the user may not read an exchange's messages with a binding key, or "".
+func (s *Session) authorizeSource(exchange, key string) string {
+	if text := s.access.May(auth.Read, auth.Exchange, exchange); text != "" {
+		return text
+	}
+	return s.access.MayTopic(auth.Read, exchange, key)
+}
+
+// administers reports whether the user is an administrator, for whom some fields of a publish are reserved.
 func (s *Session) administers() bool {
-	return s.reaches(feature.PublishToQueue) && (s.access == nil || s.access.Tagged("administrator"))
+	return s.access == nil || s.access.Tagged("administrator")
 }
 
 // Impersonates reports whether the session may publish with another user's user-id. That needs RabbitMQ's

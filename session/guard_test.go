@@ -9,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -179,7 +180,7 @@ func TestARevokedSessionIsClosedAndGetsNoFurtherEvent(t *testing.T) {
 		}
 		b.Reauthorize()
 		<-f.arrived
-		if _, ok := f.last().(*entry.Detach); !ok || e.closed == nil || e.closed.Text != c.text {
+		if _, ok := f.last().(*entry.Revoked); !ok || e.closed == nil || e.closed.Text != c.text {
 			t.Errorf("%s: closed %+v, last command %+v", name, e.closed, f.last())
 		}
 		e.closed = nil
@@ -187,6 +188,18 @@ func TestARevokedSessionIsClosedAndGetsNoFurtherEvent(t *testing.T) {
 		if len(e.events) != 0 || e.closed != nil {
 			t.Errorf("%s: after the close: %+v, closed again %v", name, e.events, e.closed)
 		}
+	}
+}
+
+func TestARevocationLogsADetachUntilTheUpgradeIsFinalized(t *testing.T) {
+	s, f, b, _ := guarded(t, core.PermissionInfo{Read: ".*"})
+	s.group.o.Level = func(uint64) uint64 { return feature.Floor }
+	f.arrived = make(chan struct{}, 1)
+	allow(b, 2, nil)
+	b.Reauthorize()
+	<-f.arrived
+	if _, ok := f.last().(*entry.Detach); !ok {
+		t.Errorf("the last command is a %T", f.last())
 	}
 }
 
@@ -214,6 +227,27 @@ func TestARevokedLinkEndsAloneUnlessItsChannelStaysOpen(t *testing.T) {
 			}
 		})
 	}
+}
+
+// callingEndpoint runs the session's calls at once.
+type callingEndpoint struct{ *fakeEndpoint }
+
+func (callingEndpoint) Call(f func()) { f() }
+
+func TestABusyClientLosesItsRevokedConsumerAndKeepsItsConnection(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
+		s, f, b, e := guarded(t, core.PermissionInfo{Read: ".*"})
+		s.endpoint = callingEndpoint{e}
+		s.links = true
+		s.Do(&entry.Consume{Ref: entry.Ref{Channel: 1}, Queue: "q", Tag: "t"})
+		allow(b, 2, &core.PermissionInfo{Read: "^other$"})
+		b.Reauthorize()
+		time.Sleep(linkGrace)
+		synctest.Wait()
+		if x, ok := f.last().(*entry.Revoked); !ok || x.Channel != 1 || e.closed != nil {
+			t.Errorf("the last command is %+v, and the session is closed with %v", f.last(), e.closed)
+		}
+	})
 }
 
 func TestADeletedUsersSessionIsClosedWith320(t *testing.T) {

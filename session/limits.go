@@ -20,19 +20,6 @@ type usage struct {
 
 type used struct{ connections, channels int }
 
-func newUsage(o *Options) *usage {
-	elsewhere := o.OwnedElsewhere
-	if elsewhere == nil {
-		elsewhere = func(user, _ string) (int, int) {
-			if o.Elsewhere == nil {
-				return 0, 0
-			}
-			return o.Elsewhere(user)
-		}
-	}
-	return &usage{elsewhere: elsewhere, byPrincipal: map[string]*used{}}
-}
-
 // others returns the counts of the session's user on other nodes, or zero if limits has no limit. It
 // may wait for those nodes, so the caller holds no lock.
 func (u *usage) others(s *Session, limits used) (others used) {

@@ -36,7 +36,7 @@ func TestAUsersConnectionsAreLimited(t *testing.T) {
 func TestConnectionsOfOtherNodesCount(t *testing.T) {
 	_, _, b, _ := guarded(t, core.PermissionInfo{})
 	limit(b, 2, 3, -1)
-	b.usage.elsewhere = newUsage(&Options{Elsewhere: func(string) (int, int) { return 2, 0 }}).elsewhere
+	b.usage.elsewhere = func(_, _ string) (int, int) { return 2, 0 }
 	if _, err := b.Attach(t.Context(), Attach{Vhost: "/", User: "u"}, &fakeEndpoint{}); err == nil {
 		t.Error("a fourth connection is let in")
 	}
@@ -105,7 +105,8 @@ func TestAPanicWhileAttachingCountsNoConnection(t *testing.T) {
 }
 
 func TestUsersOfOneNameAreCountedApart(t *testing.T) {
-	u := newUsage(&Options{OwnedElsewhere: func(_, owner string) (int, int) { return map[string]int{"ldap:far": 1}[owner], 0 }})
+	elsewhere := func(_, owner string) (int, int) { return map[string]int{"ldap:far": 1}[owner], 0 }
+	u := New(Options{OwnedElsewhere: elsewhere}).usage
 	type grants struct{ auth.Grants }
 	admits := func(user, owner string) bool {
 		s := &Session{user: user}

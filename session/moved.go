@@ -7,7 +7,6 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
-	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // This file publishes a message that an operator moves: into one queue, whatever its exchange and keys.
@@ -30,19 +29,13 @@ func (s *Session) PublishMoved(channel uint16, inPieces bool, rec *message.Recor
 	if !s.allows(channel, &direct) {
 		return
 	}
-	if !s.reaches(feature.PublishToQueue) {
-		s.refuse(channel, entry.KindPublish, core.CodePreconditionFailed, "messages cannot be moved until the upgrade is finished")
-		return
-	}
 	x := entry.Publish{Ref: s.ref(channel), Mandatory: true, Fragmented: inPieces, DedupID: to.ID, Queue: direct.RoutingKey}
-	if s.reaches(feature.UnchangedMoves) {
-		x.Lifetime = to.Lifetime
-	}
+	x.Lifetime = to.Lifetime
 	s.publish(&x, rec)
 }
 
 // directToQueue applies headerQueue and headerExpiration to a publish, or encodes a refusal and returns
-// false. Without feature.UnchangedMoves, the remaining lifetime stays in the property.
+// false.
 func (s *Session) directToQueue(x *entry.Publish, rec *message.Record) bool {
 	if !s.administers() {
 		s.refuse(x.Channel, entry.KindPublish, core.CodeAccessRefused, headerQueue+" is for administrators")
@@ -60,15 +53,13 @@ func (s *Session) directToQueue(x *entry.Publish, rec *message.Record) bool {
 		s.refuse(x.Channel, entry.KindPublish, core.CodePreconditionFailed, headerExpiration+" must be a valid expiration, or empty text")
 		return false
 	}
-	if s.reaches(feature.UnchangedMoves) {
-		if left, err := strconv.ParseUint(p.Expiration, 10, 63); err == nil {
-			x.Lifetime = max(left, 1)
-		}
-		p.Expiration = shown
-		p.Set &^= message.PropExpiration
-		if shown != "" {
-			p.Set |= message.PropExpiration
-		}
+	if left, err := strconv.ParseUint(p.Expiration, 10, 63); err == nil {
+		x.Lifetime = max(left, 1)
+	}
+	p.Expiration = shown
+	p.Set &^= message.PropExpiration
+	if shown != "" {
+		p.Set |= message.PropExpiration
 	}
 	rec.Properties = message.AppendProperties(nil, &p)
 	return true

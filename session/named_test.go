@@ -122,8 +122,8 @@ func TestABadRequestIsRefusedBeforeTheLog(t *testing.T) {
 func TestAPolicyIsAskedByVhostUserAndName(t *testing.T) {
 	f := &fakeGroup{}
 	b := newBroker(f)
-	b.o.Policy = func(vhost, user, name string) core.SessionPolicy {
-		return core.SessionPolicy{Session: "connection-name", Expiry: int64(len(vhost + user + name))}
+	b.o.FindPolicy = func(vhost, user, name string) (core.SessionPolicy, error) {
+		return core.SessionPolicy{Session: "connection-name", Expiry: int64(len(vhost + user + name))}, nil
 	}
 	_, cmd, err := asked(t, b, f, &fakeEndpoint{}, properties("connection_name", "billing"), attachedEvent)
 	if err != nil || cmd.Key != "billing" || cmd.Expiry != 9 {
@@ -133,9 +133,9 @@ func TestAPolicyIsAskedByVhostUserAndName(t *testing.T) {
 
 func TestAPolicyIsAskedByTheContainerIDOfAConnectionWithoutAName(t *testing.T) {
 	b, by := newBroker(&fakeGroup{}), ""
-	b.o.Policy = func(_, _, name string) core.SessionPolicy {
+	b.o.FindPolicy = func(_, _, name string) (core.SessionPolicy, error) {
 		by = name
-		return core.SessionPolicy{Session: "client-id", InFlight: "refused before the log is asked"}
+		return core.SessionPolicy{Session: "client-id", InFlight: "refused before the log is asked"}, nil
 	}
 	if _, err := b.Attach(t.Context(), Attach{Vhost: "/", ClientID: "billing"}, &fakeEndpoint{}); err == nil || by != "billing" {
 		t.Errorf("asked by %q, %v", by, err)
@@ -180,7 +180,8 @@ func TestPublishesOfANamedSessionCarryTheirDeduplicationIDs(t *testing.T) {
 	if err := message.ParseRecord(x.Record, &rec); err != nil {
 		t.Fatal(err)
 	}
-	if string(x.DedupID) != "i" || string(x.Publisher) != "p" || x.Sequence != 7 ||
+	const checksum = 1360534731379617857 // if it changes, resends across an upgrade are stored again
+	if sum, numbered := x.Checksum(); string(x.DedupID) != "i" || numbered || sum != checksum ||
 		string(rec.Properties) != string(recorded(properties("a", "b"), "").Properties) {
 		t.Errorf("published %+v, properties %q", x, rec.Properties)
 	}

@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"log/slog"
+	"math"
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -10,7 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// Submitter accepts encoded commands for one Raft group, in order. replication.Group implements it.
+// Submitter accepts encoded commands for one Raft group, in order.
 type Submitter interface {
 	// Submit copies n commands. It blocks while too many are in flight, and fails while the node is
 	// not registered.
@@ -18,18 +19,27 @@ type Submitter interface {
 	// SubmitLater is Submit for commands that nobody waits for. They may be delayed by a few
 	// milliseconds, but keep their order.
 	SubmitLater(commands []byte, n int) error
-}
-
-// Joiner is an optional interface of a Submitter that saves a copy of large bodies.
-type Joiner interface {
-	// SubmitJoined submits commands whose encoding is split over several slices. As with SubmitLater,
-	// they may be delayed by a few milliseconds.
+	// SubmitJoined submits commands whose encoding is split over several slices, which saves a copy of
+	// large bodies. As with SubmitLater, they may be delayed by a few milliseconds.
 	SubmitJoined(pieces [][]byte, n int) error
+	// SubmitRelaxed is Submit, or with later SubmitLater, for commands whose results promise nothing
+	// durable. A group of the durability class "confirmed" may apply them before they are synced.
+	SubmitRelaxed(commands []byte, n int, later bool) error
+	// Preview is core.Machine.Preview. If the result is OK, it reflects every entry that any node had
+	// applied before the call. Preview sets the request's Now, and gives up within about a second.
+	Preview(core.PreviewRequest) core.Preview
 }
 
-// Contents reads a group's messages from this node's disk or cache. store.Group implements it.
+// Contents reads a group's messages from this node's disk or cache, or from other nodes.
 type Contents interface {
 	Content(loc message.Loc, size uint32) ([]byte, error)
+	// Remote reports whether each call of Content takes a round trip at present.
+	Remote() bool
+	// FetchContents reads contents[0], and as many of the following elements as it can.
+	FetchContents(contents []message.Part) ([][]byte, error)
+	// Has reports whether a queue, exchange or binding exists in the group. It may wait for another
+	// node.
+	Has(Stored) bool
 }
 
 // Reader reads a stream. It is not safe for concurrent use.
@@ -58,9 +68,7 @@ func (h Home) Groups() []uint64 {
 
 // Options configure a Broker.
 type Options struct {
-	Node     uint64
-	Submit   map[uint64]Submitter // by data group
-	Contents map[uint64]Contents
+	Node uint64
 	// Read returns a reader of a stream, from the position in a core.EffectReading. It is nil if
 	// there are no streams.
 	Read      func(group, stream, offset uint64, since int64) Reader
@@ -82,21 +90,22 @@ type Options struct {
 	// HeldFrom returns the queues from which a named session has unsettled deliveries. An error
 	// refuses the client. May be nil. Safe from any goroutine.
 	HeldFrom func(vhost, user, owner, key string) ([]string, error)
+	// Level returns a group's feature level. nil means the newest. Safe from any goroutine.
+	Level func(group uint64) uint64
+	// Namesakes returns the sessions that other users have under a key, unless the user has one too.
+	// SessionQueues returns the queues that a session uses. An error of either refuses the client.
+	// Both may be nil. Safe from any goroutine.
+	Namesakes     func(group uint64, vhost, user, owner, key string) ([]core.Namesake, error)
+	SessionQueues func(group uint64, vhost string, session uint64) (core.SessionQueues, error)
 	// Presence looks up the object that a command would create. It is called only during an alarm. nil
 	// means that no object exists. Safe from any goroutine.
 	Presence func(vhost string, group uint64, cmd entry.Command) core.Presence
-	// Denied is called for each operation that is refused for lack of permission, except consecutive
-	// repeats within a session. May be nil. Safe from any goroutine.
-	Denied func(user, vhost, text string)
-	// DeniedTo is called for operations that are refused for lack of permission, with the user's
-	// auth.Principal. If it is set, it replaces Denied.
+	// DeniedTo is called for each operation that is refused for lack of permission, except consecutive
+	// repeats within a session. principal is the user's auth.Principal. May be nil. Safe from any goroutine.
 	DeniedTo func(user, principal, vhost, text string)
-	// Elsewhere counts a user's connections and channels on other nodes; nil means none. Safe from
-	// any goroutine.
-	Elsewhere func(user string) (connections, channels int)
 	// OwnedElsewhere counts a user's connections and channels on other nodes, without those of other
-	// users of the same name. If it is set, it replaces Elsewhere. owner is auth.Identity.Owner, which
-	// is "" for a local user.
+	// users of the same name; nil means none. owner is auth.Identity.Owner, which is "" for a local
+	// user. Safe from any goroutine.
 	OwnedElsewhere func(user, owner string) (connections, channels int)
 	// Admit returns nil if clients may connect now, and otherwise an *Error. It may block until ctx
 	// ends. A nil Admit admits everyone. Safe from any goroutine.
@@ -104,14 +113,8 @@ type Options struct {
 	// Enter waits until the node is registered in a group of which it has no replica, or returns the
 	// reason why it is not. May be nil. Safe from any goroutine.
 	Enter func(ctx context.Context, group uint64) error
-	// Level returns a group's feature level and, if that will not rise soon, the reason. nil means
-	// the newest level. Safe from any goroutine.
-	Level func(group uint64) (level uint64, held string)
-	// Policy returns the session policy of a connection; nil means NoPolicy. Safe from any
-	// goroutine.
-	Policy func(vhost, user, connectionName string) core.SessionPolicy
-	// FindPolicy returns the session policy of a connection, or an error that refuses the client. If
-	// it is set, it replaces Policy.
+	// FindPolicy returns the session policy of a connection, or an error that refuses the client. nil
+	// means NoPolicy. Safe from any goroutine.
 	FindPolicy func(vhost, user, connectionName string) (core.SessionPolicy, error)
 	// ExpiryMax caps a session's expiry, in seconds. SessionsMax limits the named sessions of a
 	// user in a vhost. 0 is unlimited.
@@ -152,15 +155,17 @@ func (o *Options) ensureDefaults() {
 	if o.IsTopic == nil {
 		o.IsTopic = func(string, string) bool { return true }
 	}
+	if o.Level == nil {
+		o.Level = func(uint64) uint64 { return math.MaxUint64 }
+	}
 	if o.Presence == nil {
 		o.Presence = func(string, uint64, entry.Command) core.Presence { return core.Presence{} }
 	}
 	if o.DeniedTo == nil {
-		o.DeniedTo = func(user, _, vhost, text string) {
-			if o.Denied != nil {
-				o.Denied(user, vhost, text)
-			}
-		}
+		o.DeniedTo = func(_, _, _, _ string) {}
+	}
+	if o.OwnedElsewhere == nil {
+		o.OwnedElsewhere = func(_, _ string) (connections, channels int) { return 0, 0 }
 	}
 	if o.Admit == nil {
 		o.Admit = func(context.Context) error { return nil }
@@ -169,12 +174,7 @@ func (o *Options) ensureDefaults() {
 		o.StandbyHas = func(uint64, uint64) (waits, has bool) { return false, false }
 	}
 	if o.FindPolicy == nil {
-		o.FindPolicy = func(vhost, user, name string) (core.SessionPolicy, error) {
-			if o.Policy == nil {
-				return NoPolicy, nil
-			}
-			return o.Policy(vhost, user, name), nil
-		}
+		o.FindPolicy = func(_, _, _ string) (core.SessionPolicy, error) { return NoPolicy, nil }
 	}
 }
 

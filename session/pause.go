@@ -7,7 +7,6 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
@@ -121,8 +120,5 @@ func (b *Broker) Pause(id uint64, fx *core.Effects) {
 // ReportSlow tells the state machine whether a subscriber session's client reads more slowly than
 // the broker writes, and reports whether it could. It is safe from any goroutine.
 func (s *Session) ReportSlow(slow bool) (reported bool) {
-	if !s.reaches(feature.StretchedQueues) {
-		return false
-	}
 	return s.submitRelaxed(entry.Append(nil, &entry.SubscriberSlow{Ref: s.ref(0), Slow: slow}), 1, false) == nil
 }

@@ -59,13 +59,11 @@ func TestAPublisherIsSlowedDownForASecondAfterEachRequest(t *testing.T) {
 	})
 }
 
-func TestASlowClientIsReportedOnlyFromItsFeatureLevelOn(t *testing.T) {
-	for level, want := range map[uint64]int{4: 0, 5: 1} {
-		f := &fakeGroup{}
-		s := &Session{id: 5, group: newBroker(f).group(1), level: func(uint64) (uint64, string) { return level, "" }}
-		if reported := s.ReportSlow(true); len(f.commands) != want || reported != (want == 1) {
-			t.Errorf("level %d: submitted %v, and returned %v", level, f.commands, reported)
-		}
+func TestASlowClientIsReported(t *testing.T) {
+	f := &fakeGroup{}
+	s := &Session{id: 5, group: newBroker(f).group(1)}
+	if reported := s.ReportSlow(true); len(f.commands) != 1 || !reported {
+		t.Errorf("submitted %v, and returned %v", f.commands, reported)
 	}
 }
 

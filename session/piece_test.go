@@ -3,24 +3,17 @@ package session
 import (
 	"errors"
 	"reflect"
-	"slices"
 	"testing"
 
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-type fakeJoiner struct{ *fakeGroup }
-
-func (f fakeJoiner) SubmitJoined(pieces [][]byte, n int) error {
-	return f.Submit(slices.Concat(pieces...), n)
-}
-
-func TestAPieceIsEncodedTheSameWithAndWithoutAJoiner(t *testing.T) {
+func TestAPieceIsEncodedTheSameWhetherItIsJoinedOrCopied(t *testing.T) {
 	for _, joins := range []bool{false, true} {
 		f := &fakeGroup{}
 		s := attach(t, newBroker(f), f, &fakeEndpoint{}, 11)
-		if joins {
-			s.group.submitter = fakeJoiner{f}
+		if !joins {
+			s.exact = &Exact{Advance: func() *entry.Advance { return nil }}
 		}
 		want := []entry.Command{
 			&entry.ChannelOpen{Ref: s.ref(1)}, &entry.Fragment{Ref: s.ref(1), Piece: []byte("abc")}, &entry.ChannelOpen{Ref: s.ref(2)},

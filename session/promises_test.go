@@ -2,6 +2,7 @@ package session
 
 import (
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -35,6 +36,10 @@ func (g *slowGroup) Submit(b []byte, n int) error      { return g.queue(b, n, fa
 func (g *slowGroup) SubmitLater(b []byte, n int) error { return g.queue(b, n, false) }
 
 func (g *slowGroup) SubmitRelaxed(b []byte, n int, _ bool) error { return g.queue(b, n, true) }
+
+func (g *slowGroup) SubmitJoined(pieces [][]byte, n int) error {
+	return g.queue(slices.Concat(pieces...), n, false)
+}
 
 func (g *slowGroup) queue(b []byte, n int, relaxed bool) error {
 	var decoded fakeGroup
@@ -95,10 +100,9 @@ func newRandomClient(t *testing.T, rng *rand.Rand) *randomClient {
 	g.driver.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
 	g.broker = New(Options{
 		Node:      1,
-		Submit:    map[uint64]Submitter{1: g},
-		Contents:  map[uint64]Contents{1: g},
 		VhostHome: func(string) (Home, bool) { return Home{Group: 1, ID: "v1"}, true },
 	})
+	g.broker.AddGroup(1, g, g)
 	g.broker.Registered(1, 1)
 	c := &randomClient{t: t, rng: rng, group: g, open: map[uint16]bool{}, published: map[uint16]int{}, awaited: map[uint16][]int{}}
 	var err error

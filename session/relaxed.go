@@ -6,16 +6,9 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// Relaxer is an optional interface of a Submitter, for the durability class "confirmed".
-type Relaxer interface {
-	// SubmitRelaxed is Submit, or with later SubmitLater, for commands whose results promise nothing
-	// durable. The group may apply them before they are synced.
-	SubmitRelaxed(commands []byte, n int, later bool) error
-}
-
 // promises tracks whether a session's encoded commands must be synced before they are applied.
 type promises struct {
-	relaxer    Relaxer // nil if all of the session's commands are synced; constant after Connect
+	relaxes    bool    // unset if all of the session's commands are synced; constant after Connect
 	subscriber bool    // only the steps of QoS 0 promise nothing; constant after Connect
 	made       bool    // a command in the session's buffer must be synced
 	presettled bool    // the client awaits no outcome of the next publish
@@ -26,13 +19,16 @@ type promises struct {
 func (s *Session) allowRelaxed(a *Attach) {
 	s.promises.subscriber = a.Subscriber != nil
 	if !a.Own && (!s.grant.Named || s.promises.subscriber) {
-		s.promises.relaxer, _ = s.group.submitter.(Relaxer)
+		s.promises.relaxes = true
 	}
 }
 
 // Presettled declares that the client awaits no outcome of the next Publish, although its channel
 // is in confirm mode.
-func (s *Session) Presettled() { s.promises.presettled = true }
+func (s *Session) Presettled() {
+	s.promises.presettled = true
+	s.promises.made = s.promises.made || s.exact != nil // its confirm tells a sidecar that the message is stored
+}
 
 // trackConfirms records which channels are in confirm mode. It must see every command of the
 // session, including those that are answered without a log entry.
@@ -45,12 +41,13 @@ func (p *promises) trackConfirms(cmd entry.Command) {
 	}
 }
 
-// addPublish records a publish that is about to be encoded.
-func (p *promises) addPublish(channel uint16) {
-	if !p.made && !p.presettled {
+// addPublish records a publish that is about to be encoded, and reports whether it is presettled.
+func (p *promises) addPublish(channel uint16) (presettled bool) {
+	presettled, p.presettled = p.presettled, false
+	if !p.made && !presettled {
 		p.made = p.confirming.Bit(int(channel)) != 0
 	}
-	p.presettled = false
+	return presettled
 }
 
 // add records a command that is about to be encoded.
@@ -94,8 +91,8 @@ func (s *Session) submitLater(commands []byte, n int) error {
 // submitRelaxed submits commands that promise nothing. It is safe from any goroutine.
 func (s *Session) submitRelaxed(commands []byte, n int, later bool) error {
 	switch {
-	case s.promises.relaxer != nil:
-		return s.promises.relaxer.SubmitRelaxed(commands, n, later)
+	case s.promises.relaxes:
+		return s.group.submitter.SubmitRelaxed(commands, n, later)
 	case later:
 		return s.group.submitter.SubmitLater(commands, n)
 	}

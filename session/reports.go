@@ -19,6 +19,8 @@ type Reports interface {
 	// StreamRead receives deliveries from a stream, which the state machine does not see. tap says
 	// to whom they go. The records are valid during the call.
 	StreamRead(group uint64, tap core.Tap, messages []message.Numbered)
+	// NeedsTag reports whether the readers of an exchange of reports need the monitoring tag.
+	NeedsTag(vhost string, x core.BuiltinExchange) bool
 }
 
 // checkReportExchange refuses a command that would create an exchange to which the node does not
@@ -66,28 +68,20 @@ func (s *Session) checkReportExchange(cmd entry.Addressed) *Error {
 	return nil
 }
 
-// ReportsGuard is an optional interface of Reports. Without it, no session is barred from reports.
-type ReportsGuard interface {
-	// Guards reports whether a group has feature.ProtectedReports. It is called for many commands.
-	Guards(group uint64) bool
-	// NeedsTag reports whether the readers of an exchange of reports need the monitoring tag.
-	NeedsTag(vhost string, x core.BuiltinExchange) bool
-}
-
 var builtinExchanges = core.BuiltinExchanges()
 
 func monitors(a *auth.Access) bool { return a.Tagged("monitoring") || a.Tagged("administrator") }
 
 // Barred returns the reports of a vhost that a user may not read. It belongs to a's goroutine.
-func Barred(guard ReportsGuard, a *auth.Access, vhost string) core.ReportSet {
-	return barred(guard, a, vhost, a.ReadsExchange)
+func Barred(reports Reports, a *auth.Access, vhost string) core.ReportSet {
+	return barred(reports, a, vhost, a.ReadsExchange)
 }
 
-func barred(guard ReportsGuard, a *auth.Access, vhost string, reads func(exchange string) bool) (set core.ReportSet) {
+func barred(reports Reports, a *auth.Access, vhost string, reads func(exchange string) bool) (set core.ReportSet) {
 	// An authentication service gets no request about reports for the users without the tag.
 	remote := a.Remote() != nil
 	for _, x := range builtinExchanges {
-		if x.Reports != 0 && ((!monitors(a) && (remote || guard.NeedsTag(vhost, x))) || !reads(x.Name)) {
+		if x.Reports != 0 && ((!monitors(a) && (remote || reports.NeedsTag(vhost, x))) || !reads(x.Name)) {
 			set |= x.Reports
 		}
 	}
@@ -107,11 +101,10 @@ func (s *Session) barBefore(cmd entry.Addressed) {
 	default:
 		return
 	}
-	guard, ok := s.reports.(ReportsGuard)
-	if !ok {
+	if s.reports == nil {
 		return
 	}
-	if set := Barred(guard, s.access, s.vhost); (set != 0 || opens) && guard.Guards(s.home.Group) {
+	if set := Barred(s.reports, s.access, s.vhost); set != 0 || opens {
 		s.add(&entry.Bar{Reports: uint8(set)})
 	}
 }
@@ -121,11 +114,10 @@ type barKey struct{}
 // withBar returns the context for a change of a fragmented vhost. Such a change runs outside the
 // session, so its request must name the reports that the user may not read.
 func (s *Session) withBar(ctx context.Context) context.Context {
-	guard, ok := s.reports.(ReportsGuard)
-	if !ok || s.access == nil {
+	if s.reports == nil || s.access == nil {
 		return ctx
 	}
-	return context.WithValue(ctx, barKey{}, Barred(guard, s.access, s.vhost))
+	return context.WithValue(ctx, barKey{}, Barred(s.reports, s.access, s.vhost))
 }
 
 // appendBar appends the entry.Bar of a context from withBar to an encoded change.
@@ -149,17 +141,13 @@ func (b *Broker) EvictListeners(group uint64, consumers []core.Listener) {
 		g.mu.Lock()
 		s := g.sessions[l.Session]
 		g.mu.Unlock()
-		if s == nil || s.access == nil || evicted[l] {
-			continue
-		}
-		guard, ok := s.reports.(ReportsGuard)
-		if !ok {
+		if s == nil || s.access == nil || s.reports == nil || evicted[l] {
 			continue
 		}
 		set, known := checked[l.Session]
 		if !known {
 			// A pattern treats queues and exchanges alike.
-			set = barred(guard, s.access, s.vhost, func(exchange string) bool { return s.access.StillReads(exchange) == "" })
+			set = barred(s.reports, s.access, s.vhost, func(exchange string) bool { return s.access.StillReads(exchange) == "" })
 			checked[l.Session] = set
 		}
 		if set&l.Holds == 0 {

@@ -56,6 +56,7 @@ type Request struct {
 	KeepOnClose    bool   // a clean close does not end the session
 	KeepNumbers    bool   // deliveries carry x-message-number
 	bridge         bool   // see IsBridge
+	presettled     bool   // see BridgePresettled
 	Expect         Expect
 	Dedup          Dedup
 	DedupHeaders   []string // further header names for the deduplication id
@@ -124,8 +125,14 @@ func ParseRequest(properties message.Table, clientID string, policy core.Session
 	r.Key = id
 	r.DedupHeaders = policy.Headers
 	r.bridge = IsBridge(properties)
+	presettled, _ := properties.Get(BridgePresettled)
+	r.presettled = presettled == true
 	return r, r.read(w, name)
 }
+
+// BridgePresettled is a client property of a bridge that settles messages at their source before it has their confirms.
+// Its publishes count as presettled, so that a full queue does not keep them from the other queues.
+const BridgePresettled = "x-bridge-presettled"
 
 // IsBridge reports whether a client's properties are those of a shovel or another bridge. A
 // bridge's publishes are ordered and identified by x-opt-dedup-id alone, and its deliveries carry a

@@ -11,7 +11,6 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
-	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A policy can deduplicate by message id for a client that knows nothing of it. Such a client may use one
@@ -97,21 +96,10 @@ func (r *resends) addBody(channel uint16, pieces ...[]byte) hash.Hash {
 	return h
 }
 
-// endMessage forgets the pieces of a channel's message. r may be nil.
-func (r *resends) endMessage(channel uint16) {
-	if r != nil {
-		delete(r.bodies, channel)
-	}
-}
-
 // identifyResend extends a deduplication id that is a message id by a hash of the message, and exempts a
-// retry from the check. It waits for the feature level, because all nodes must derive the same id.
+// retry from the check. All nodes and releases must derive the same id, so this hash is not addChecksum's.
 func (s *Session) identifyResend(x *entry.Publish, rec *message.Record) {
 	r := s.resends
-	defer r.endMessage(x.Channel)
-	if !s.dedup.fromMessage || !s.reaches(feature.ExactResends) {
-		return
-	}
 	id := string(x.DedupID)
 	x.First = r.hasReceived(received{id: id}) || r.hasReceived(redeliveryOf(id, rec))
 	head := message.Record{
@@ -121,6 +109,7 @@ func (s *Session) identifyResend(x *entry.Publish, rec *message.Record) {
 		Properties: stableProperties(rec.Properties),
 		BodySize:   rec.BodySize,
 	}
+	defer s.endMessage(x.Channel)
 	x.DedupID = r.addBody(x.Channel, rec.Body, message.AppendRecord(nil, &head)).Sum(x.DedupID)
 }
 

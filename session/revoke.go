@@ -11,6 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -91,8 +92,8 @@ func (b *Broker) eachSession(visit func(*Session)) {
 
 // Reauthorize closes the sessions whose users have lost the necessary permissions: the client gets
 // the reason and no further event, and the session leaves the state machine without waiting for the
-// client. If each consumer has its own channel (Client.Links), a lost read permission ends only
-// that consumer. Call Reauthorize after each change of the users, permissions, login rules or
+// client. A lost read permission may end only the consumer's channel; see endsByChannel.
+// Call Reauthorize after each change of the users, permissions, login rules or
 // vhosts. It delays no other client.
 func (b *Broker) Reauthorize() {
 	// Local users come first, because their checks parse nothing. However many tokens must be read
@@ -100,15 +101,37 @@ func (b *Broker) Reauthorize() {
 	for _, external := range []bool{false, true} {
 		b.eachSession(func(s *Session) {
 			if (s.external != nil) == external {
-				s.reauthorize(s.links)
+				s.reauthorize(s.endsByChannel())
 			}
 		})
 	}
 }
 
-// linkGrace is the time that an endpoint has to close the channels of revoked consumers. A client
-// that does not read its socket can delay that, and then loses its connection.
+// endsByChannel reports whether a lost read permission ends only the consumer's channel. That holds if each consumer
+// has its own, or if the end of the connection would delete exclusive queues. Other clients lose the connection,
+// because libraries recover from that by themselves.
+func (s *Session) endsByChannel() bool { return s.links || (s.ownsQueues.Load() && s.ReturnsUnsent()) }
+
+// linkGrace is the time that a client has to confirm the close of a revoked consumer's channel.
 const linkGrace = 5 * time.Second
+
+// Caller is an optional interface of an Endpoint. Call schedules f on the goroutine that uses the command methods.
+type Caller interface{ Call(f func()) }
+
+// endRefused ends the revoked consumers of a client that has not answered in time, so that their deliveries return. It keeps the
+// connection if it can, because the client may only be busy, and would lose its exclusive queues.
+func (s *Session) endRefused() {
+	defer panics.Recover(s.group.o.Logger, panics.Connection, nil)
+	caller, ok := s.endpoint.(Caller)
+	if !ok || !s.logsRevocations() {
+		s.reauthorize(false)
+		return
+	}
+	caller.Call(func() {
+		s.reportRevokedChannels(func(uint16) bool { return true })
+		_ = s.Flush() // an error means that the session has ended
+	})
+}
 
 // reauthorize ends the session if its user may no longer be in the vhost. A consumer that may no
 // longer read ends the session too, or only its channel if byChannel is set. The caller holds no
@@ -145,10 +168,7 @@ func (s *Session) reauthorize(byChannel bool) {
 		})
 	}
 	if byChannel && len(refused) > 0 {
-		time.AfterFunc(linkGrace, func() {
-			defer panics.Recover(g.o.Logger, panics.Connection, nil)
-			s.reauthorize(false)
-		})
+		time.AfterFunc(linkGrace, s.endRefused)
 	}
 }
 
@@ -164,32 +184,54 @@ func (g *group) whileAttached(s *Session, f func()) {
 // expel closes a session's endpoint and detaches the session. The caller holds g.mu.
 func (g *group) expel(s *Session, why *Error) {
 	s.disconnected = true
+	s.expelled.Store(true)
 	s.abandonDrain()
 	s.endpoint.Closed(why)
-	commands := entry.Append(nil, &entry.Detach{Ref: s.ref(0)})
-	if s.exact != nil {
-		commands = entry.Append(nil, &entry.End{Ref: s.ref(0)})
+	if _, reports := s.endpoint.(Writer); reports && s.takesNoAck.Load() && s.ReturnsUnsent() {
+		return // the endpoint detaches after its last report; without that, written deliveries would return to their queues
 	}
+	commands := entry.Append(nil, s.lastCommand())
 	n := 1
 	if s.willRevoked.Load() {
 		commands = append(entry.Append(nil, &entry.SubscriberUpdate{Ref: s.ref(0), CancelWill: true}), commands...)
 		n++
 	}
-	if end := s.endOfDeletedUser(); end != nil {
-		commands = entry.Append(commands, end)
-		n++
-	}
 	go g.submitter.Submit(commands, n) //nolint:errcheck // losing the registration ends the session too
 }
 
-// endOfDeletedUser returns the command that ends a named session whose user has been deleted, or
-// nil. The node that deletes a user closes the parked sessions, but misses one that has attached
-// through a node which did not know of the deletion yet.
-func (s *Session) endOfDeletedUser() *entry.SessionClose {
-	if !s.grant.Named || s.access == nil || s.access.Standing() != auth.Gone {
-		return nil
+// logsRevocations reports whether the session's group knows entry.Revoked.
+func (s *Session) logsRevocations() bool {
+	return feature.SessionHandOver.In(s.group.o.Level(s.home.Group))
+}
+
+// lastCommand returns the command that ends the attachment of a session whose endpoint the node has closed.
+func (s *Session) lastCommand() entry.Command {
+	switch {
+	case s.expelled.Load() && s.logsRevocations():
+		return &entry.Revoked{Ref: s.ref(0)}
+	case s.expelled.Load() && s.exact != nil:
+		return &entry.End{Ref: s.ref(0)}
 	}
-	return &entry.SessionClose{Session: s.id, Text: fmt.Sprintf("user '%s' was deleted", s.user)}
+	return &entry.Detach{Ref: s.ref(0)}
+}
+
+// reportRevoked precedes the endpoint's End or Detach. Without it, a revocation would count as the client's own
+// leaving, which fails deliveries and deletes auto-delete queues.
+func (s *Session) reportRevoked() {
+	if s.expelled.Load() && s.logsRevocations() {
+		s.add(&entry.Revoked{})
+		return
+	}
+	s.reportRevokedChannels(func(uint16) bool { return true })
+}
+
+// reportRevokedChannels is reportRevoked for the matching channels, and precedes their ChannelClose.
+func (s *Session) reportRevokedChannels(match func(channel uint16) bool) {
+	for _, channel := range s.consumers.takeRefused(match) {
+		if s.logsRevocations() {
+			s.add(&entry.Revoked{Ref: entry.Ref{Channel: channel}})
+		}
+	}
 }
 
 // closed releases the resources of a session that is no longer attached, and closes its connection

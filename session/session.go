@@ -9,7 +9,6 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/crowd"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -67,7 +66,8 @@ type Session struct {
 	access     *auth.Access // nil allows everything
 	external   *external    // nil for a local user
 	consumers  consumers
-	links      bool // Client.Links
+	links      bool           // Client.Links
+	inherited  *core.Namesake // the session that was handed over for the attach; may be nil
 	timestamps Timestamps
 	share      share
 	growth     growth
@@ -75,10 +75,13 @@ type Session struct {
 	denied     func(user, principal, vhost, text string)
 	lastDenial string                                       // last denial reported; suppresses repeats
 	trace      func(string, uint64, *message.Record) []byte // nil if tracing is off
-	level      func(group uint64) (uint64, string)          // nil means the newest feature level
 	// disconnected is set if the endpoint is closed but the state machine does not know yet. It is
 	// guarded by group.mu.
 	disconnected bool
+	expelled     atomic.Bool // the node has closed the endpoint because the user has lost access
+	// mayKeepQueues is set if exclusive queues end with the connection, and the client survives the refusal of a channel.
+	mayKeepQueues bool
+	ownsQueues    atomic.Bool // mayKeepQueues is set, and the client has declared an exclusive queue
 
 	fragments    Fragments // nil in an ordinary vhost; else home.Group has the session's fragment
 	pinned       bool      // Attach.Group was set
@@ -89,7 +92,7 @@ type Session struct {
 	dedup       *recogniser // nil if the session is anonymous or deduplication is off
 	resends     *resends    // nil unless a policy deduplicates by message id
 	will        *forwarding // the destination of a subscriber session's will, or nil
-	willBytes   uint32      // the size of that will, if the feature level lets the attach announce it
+	willBytes   uint32      // the size of that will, which the attach announces
 	willRevoked atomic.Bool
 	unreadable  atomic.Bool // see ReadFailed
 	takenOver   atomic.Bool // another connection has the session now
@@ -110,6 +113,8 @@ type Session struct {
 	drainAnswers   []chan Jobs // in the order of their commands; guarded by group.mu
 	detachDeferred bool
 	keptWaiting    bool // as of the last ReportWaiting
+
+	takesNoAck atomic.Bool // the client has asked for no-ack deliveries
 
 	pause pause
 	ahead readAhead
@@ -148,9 +153,6 @@ func (s *Session) ID() uint64 {
 	return s.id
 }
 
-// Epoch returns the attachment's epoch, which rises with each attach.
-func (s *Session) Epoch() uint64 { return s.epoch }
-
 // User returns the authenticated user.
 func (s *Session) User() string { return s.user }
 
@@ -173,9 +175,6 @@ func (s *Session) Do(cmd entry.Addressed) {
 	s.DoValidated(cmd)
 }
 
-// textGroupsTooEarly refuses a queue whose message groups the state machine would ignore.
-const textGroupsTooEarly = "message groups need a newer feature level: upgrade all nodes, and finalize the upgrade"
-
 // DoValidated is Do for a command that the caller has passed to Validate. An import of definitions
 // uses it to restore objects that an earlier version accepted and Validate refuses.
 func (s *Session) DoValidated(cmd entry.Addressed) {
@@ -190,10 +189,6 @@ func (s *Session) DoValidated(cmd entry.Addressed) {
 			return
 		}
 	}
-	if x, ok := cmd.(*entry.QueueDeclare); ok && core.AsksForMessageGroups(x) && !s.reaches(feature.MessageGroups) {
-		s.refuse(x.Channel, x.Kind(), core.CodePreconditionFailed, textGroupsTooEarly)
-		return
-	}
 	if err := s.checkGrowth(cmd); err != nil {
 		s.refuse(channelOf(cmd), cmd.Kind(), err.Code, err.Text)
 		return
@@ -205,8 +200,12 @@ func (s *Session) DoValidated(cmd entry.Addressed) {
 		return
 	}
 	if x, closes := cmd.(*entry.ChannelClose); closes {
-		s.resends.endMessage(x.Channel)
+		s.endMessage(x.Channel)
 		s.releaseWithheld(func(channel uint16) bool { return channel == x.Channel })
+		s.reportRevokedChannels(func(channel uint16) bool { return channel == x.Channel })
+	}
+	if x, declares := cmd.(*entry.QueueDeclare); declares && x.Exclusive && s.mayKeepQueues {
+		s.ownsQueues.Store(true)
 	}
 	if s.pull != nil {
 		cmd.Address(s.id, s.epoch)
@@ -217,6 +216,9 @@ func (s *Session) DoValidated(cmd entry.Addressed) {
 
 // add encodes an accepted command, for an early answer or for the log.
 func (s *Session) add(cmd entry.Addressed) {
+	if startsNoAck(cmd) {
+		s.takesNoAck.Store(true)
+	}
 	if s.exact != nil {
 		cmd = s.exact.replace(cmd)
 	}
@@ -247,7 +249,7 @@ func (s *Session) appendCommand(cmd entry.Addressed) {
 // pieces (Fragment) followed by rec.Body.
 func (s *Session) Publish(channel uint16, mandatory, inPieces bool, rec *message.Record) {
 	s.catchUp()
-	s.promises.addPublish(channel)
+	presettled := s.promises.addPublish(channel)
 	if !s.allows(channel, rec) {
 		return
 	}
@@ -255,16 +257,20 @@ func (s *Session) Publish(channel uint16, mandatory, inPieces bool, rec *message
 	x.Ref = s.ref(channel)
 	x.Mandatory = mandatory
 	x.Fragmented = inPieces
+	x.Presettled = presettled
 	if s.dedup != nil {
 		if wrong := s.dedup.recognise(rec); wrong != "" {
 			s.refuse(channel, entry.KindPublish, core.CodePreconditionFailed, wrong)
 			return
 		}
+		x.Presettled = presettled || s.dedup.presettled
 		x.DedupID = s.dedup.id
 		x.Publisher = s.dedup.publisher
 		x.Sequence = s.dedup.sequence
-		if s.resends != nil {
+		if s.resends != nil && s.dedup.fromMessage {
 			s.identifyResend(&x, rec)
+		} else {
+			s.addChecksum(&x, rec)
 		}
 		if len(s.dedup.queue) > 0 && !s.directToQueue(&x, rec) {
 			return
@@ -278,8 +284,10 @@ func (s *Session) Publish(channel uint16, mandatory, inPieces bool, rec *message
 func (s *Session) PublishKnown(channel uint16, inPieces bool, rec *message.Record, id []byte, first bool) {
 	s.catchUp()
 	s.promises.made = true
+	x := entry.Publish{Ref: s.ref(channel), Mandatory: true, Fragmented: inPieces, DedupID: id, First: first}
+	x.Presettled = s.promises.addPublish(channel)
 	if s.allows(channel, rec) {
-		s.publish(&entry.Publish{Ref: s.ref(channel), Mandatory: true, Fragmented: inPieces, DedupID: id, First: first}, rec)
+		s.publish(&x, rec)
 	}
 }
 
@@ -301,6 +309,9 @@ func (s *Session) allows(channel uint16, rec *message.Record) bool {
 }
 
 func (s *Session) publish(x *entry.Publish, rec *message.Record) {
+	if x.Fragmented {
+		s.endMessage(x.Channel)
+	}
 	if s.timestamps != TimestampsOff && len(x.Queue) == 0 { // a moved message has arrived before
 		var err *Error
 		if rec, err = s.timestamps.stamp(rec, time.Now()); err != nil {
@@ -341,26 +352,31 @@ func (s *Session) refuse(channel uint16, kind entry.Kind, code core.Code, text s
 // Fragment encodes a piece (at most PieceBytes) of a large body, before its Publish.
 func (s *Session) Fragment(channel uint16, piece []byte) { s.FragmentOf(channel, [][]byte{piece}) }
 
-// FragmentOf is Fragment for a piece that consists of several slices. A Joiner gets those slices
-// without a copy, after the commands encoded so far. It may delay them by a few milliseconds for
-// the rest of the body, which the client is still writing.
+// FragmentOf is Fragment for a piece that consists of several slices. Unless the session is exact,
+// the Submitter gets those slices without a copy, after the commands encoded so far. It may delay
+// them by a few milliseconds for the rest of the body, which the client is still writing.
 func (s *Session) FragmentOf(channel uint16, pieces [][]byte) {
 	s.catchUp()
 	if s.resends != nil {
 		s.resends.addBody(channel, pieces...)
+	}
+	if s.dedup != nil && !s.dedup.bridge {
+		s.dedup.addPiece(channel, pieces)
 	}
 	size := 0
 	for _, p := range pieces {
 		size += len(p)
 	}
 	s.buf = entry.AppendFragmentHead(s.buf, s.ref(channel), size)
-	if j, ok := s.group.submitter.(Joiner); ok && s.exact == nil {
+	if s.exact == nil {
 		s.n++
 		s.later = false
 		if s.early != nil {
 			s.early.needed = s.early.sent + 1
 		}
-		s.err = s.submitWith(func(before []byte, n int) error { return j.SubmitJoined(append([][]byte{before}, pieces...), n) })
+		s.err = s.submitWith(func(before []byte, n int) error {
+			return s.group.submitter.SubmitJoined(append([][]byte{before}, pieces...), n)
+		})
 		return
 	}
 	for _, p := range pieces {

@@ -35,15 +35,6 @@ func (x Stored) In(m *core.Machine) (there bool) {
 	return there
 }
 
-// Finder is an optional interface of Contents, which checks whether a queue, exchange or binding
-// exists. Without it, a session looks in the state machine if its Contents have a method View, as
-// those of core/store do.
-type Finder interface {
-	// Has reports whether a queue, exchange or binding exists in the group. It may wait for another
-	// node.
-	Has(Stored) bool
-}
-
 // stored reports whether the object that cmd would create exists already.
 func (s *Session) stored(cmd entry.Addressed) bool {
 	bound := func(b *entry.Binding, toQueue bool) bool {
@@ -64,13 +55,7 @@ func (s *Session) exists(o object) bool {
 	return s.has(Stored{Name: o.name, Queue: o.kind == auth.Queue})
 }
 
-func (s *Session) has(x Stored) (there bool) {
+func (s *Session) has(x Stored) bool {
 	x.Vhost = s.vhost
-	switch c := s.group.contents.(type) {
-	case Finder:
-		return c.Has(x)
-	case interface{ View(func(*core.Machine)) }:
-		c.View(func(m *core.Machine) { there = x.In(m) })
-	}
-	return there
+	return s.group.contents.Has(x)
 }

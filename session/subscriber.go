@@ -8,7 +8,6 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/topic"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -33,13 +32,14 @@ func (b *Broker) subscriberCommand(a Attach, s *Session, cmd entry.Attach) (entr
 		s.access.SetClientID(a.ClientID)
 	}
 	if will := a.Subscriber.Will; will != nil {
-		if err := cmp.Or(checkLength("the will", message.RecordBytes(will), willBytesMax), s.CheckPublish(will)); err != nil {
+		if err := checkLength("the will", message.RecordBytes(will), willBytesMax); err != nil {
+			return cmd, err
+		}
+		if err := s.CheckPublish(will); err != nil {
 			return cmd, err
 		}
 		s.will = &forwarding{exchange: string(will.Exchange), key: string(wholeKey(will))}
-		if s.reaches(feature.UserQuotas) {
-			s.willBytes = uint32(message.RecordBytes(will))
-		}
+		s.willBytes = uint32(message.RecordBytes(will))
 	}
 	s.grant = Grant{Named: true, Expiry: a.Subscriber.Expiry}
 	cmd.Key = entry.SubscriberPrefix + a.ClientID
@@ -101,26 +101,14 @@ func wholeKey(rec *message.Record) []byte {
 	return topic.AppendKey(nil, core.TopicOf(rec))
 }
 
-// ExactTopics reports whether the session's group has feature.ExactTopics. It is safe from any
-// goroutine.
-func (s *Session) ExactTopics() bool { return s.reaches(feature.ExactTopics) }
-
-// reaches reports whether the feature level of the session's group has a gate.
-func (s *Session) reaches(gate feature.Gate) bool {
-	if s.level == nil {
-		return true
-	}
-	level, _ := s.level(s.home.Group)
-	return gate.In(level)
-}
-
-// PublishTopic is Publish for a subscriber session; see entry.Publish for retain and receipt.
-func (s *Session) PublishTopic(channel uint16, inPieces bool, rec *message.Record, retain bool, receipt entry.Receipt) {
-	if channel != entry.ChannelBestEffort {
+// PublishTopic is Publish for a subscriber session. It completes x, whose Ref needs only the channel.
+func (s *Session) PublishTopic(x *entry.Publish, rec *message.Record) {
+	if x.Channel != entry.ChannelBestEffort {
 		s.promises.made = true
 	}
-	if s.allows(channel, rec) {
-		s.publish(&entry.Publish{Ref: s.ref(channel), Fragmented: inPieces, Retain: retain, Receipt: receipt}, rec)
+	if s.allows(x.Channel, rec) {
+		x.Ref = s.ref(x.Channel)
+		s.publish(x, rec)
 	}
 }
 
@@ -132,6 +120,18 @@ func (s *Session) CheckSubscription(x *entry.Subscription) *Error {
 		return err
 	}
 	if err := s.denial(s.authorizeSubscription(x, nil)); err != nil {
+		return err
+	}
+	return s.narrow(x)
+}
+
+// CheckResume is CheckSubscription for a subscription whose queue and binding exist, and so needs only
+// the permission to read its exchange and topic filter. CheckConsumer checks its queue.
+func (s *Session) CheckResume(x *entry.Subscription) *Error {
+	if s.access == nil {
+		return nil
+	}
+	if err := s.denial(s.authorizeSource(x.Exchange, x.Key)); err != nil {
 		return err
 	}
 	return s.narrow(x)
@@ -200,9 +200,8 @@ func (s *Session) Accept(channel uint16, first, last uint64) {
 	_ = s.submitRelaxed(entry.AppendSettle(nil, &entry.Settle{Ref: s.ref(channel), First: first, Last: last}), 1, false)
 }
 
-// ReportSent submits a report of the connection's deliveries, also after a takeover. The group must
-// have feature.RecordedAttempts. It is safe from any goroutine. If it fails, the next connection takes
-// all deliveries for repeats.
+// ReportSent submits a report of the connection's deliveries, also after a takeover. It is safe from
+// any goroutine. If it fails, the next connection takes all deliveries for repeats.
 func (s *Session) ReportSent(x *entry.SubscriberSent) {
 	x.Ref = s.ref(entry.ChannelReliable)
 	submit := s.group.submitter.SubmitLater

@@ -5,7 +5,6 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/damage"
-	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // ReadFailed records that the endpoint ends its connection because Content has returned err. If a damaged
@@ -20,7 +19,7 @@ func (s *Session) ReadFailed(err error) {
 // reportUnreadable keeps the attachment's last command from counting against the session's deliveries, if a
 // damaged disk is its cause.
 func (s *Session) reportUnreadable(last entry.Addressed) {
-	if s.unreadable.Load() && s.reaches(feature.UnreadableDeliveries) {
+	if s.unreadable.Load() {
 		s.catchUp()
 		s.appendCommand(&entry.Unreadable{End: last.Kind() == entry.KindEnd})
 	}

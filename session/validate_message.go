@@ -36,14 +36,6 @@ func ValidateMessage(rec *message.Record) *Error {
 	return nil
 }
 
-// ValidateProperties checks the user-id and the expiration of a property list that user publishes.
-// It is Intake.CheckProperties for a caller without an Intake. impersonates reports whether the user
-// may publish under another name.
-func ValidateProperties(properties []byte, user string, impersonates func() bool) *Error {
-	in := Intake{user: user, impersonates: impersonates}
-	return in.parseAndCheck(properties)
-}
-
 // checkExpiration returns "" for milliseconds from 0 to expirationMax, and otherwise the fault in
 // RabbitMQ's words.
 func checkExpiration(text string) string {

@@ -68,7 +68,7 @@ type oldReplica struct {
 	machine *core.Machine
 }
 
-func (r oldReplica) View(f func(*core.Machine)) { f(r.machine) }
+func (r oldReplica) Has(x Stored) bool { return x.In(r.machine) }
 
 func replicaWithQueue(t *testing.T, name string) oldReplica {
 	t.Helper()

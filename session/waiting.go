@@ -1,15 +1,12 @@
 package session
 
-import (
-	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
-)
+import "github.com/understudy-mq/understudy/core/entry"
 
 // ReportWaiting is a command method that tells the state machine whether the node keeps the client
 // waiting, so that no timer counts that time against it. Call it after Flush: the end of a wait must
 // follow the commands that have waited.
 func (s *Session) ReportWaiting(waiting bool) {
-	if waiting == s.keptWaiting || !s.reaches(feature.FairTimers) {
+	if waiting == s.keptWaiting {
 		return
 	}
 	s.keptWaiting = waiting

@@ -9,5 +9,5 @@
 //
 // Concurrency: pure functions.
 //
-// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
+// Not a supported API: the exported names exist for Understudy's own use, and may change.
 package convert

@@ -49,5 +49,5 @@ func (c *Conn) Look() Look {
 	if c.opts.LookFor == nil {
 		return c.opts.Look
 	}
-	return c.opts.LookFor(func(err error) { c.Close(err.Error()) })
+	return c.opts.LookFor(c.received.Load, func(err error) { c.Close(err.Error()) })
 }

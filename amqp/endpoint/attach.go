@@ -156,11 +156,8 @@ func (c *Conn) Attach(a session.Attach, about Info) (Session, error) {
 	c.info.User = a.User
 	c.info.Vhost = a.Vhost
 	c.info.Exact = a.Exact != nil && a.Exact.Unprotected == ""
-	c.info.HasTicket = c.info.Exact && a.Exact.Resumption != nil && a.Exact.Resumption.Leased
 	c.info.Mechanism = c.mechanism
-	if placed, ok := s.(interface{ Group() uint64 }); ok { // optional, because the released Session interface cannot gain methods
-		c.info.Group = placed.Group()
-	}
+	c.info.Group = s.Group()
 	if c.lease != nil {
 		c.info.Owner = c.lease.Identity().Owner
 	}

@@ -1,14 +1,11 @@
 package endpoint
 
 import (
-	"errors"
-	"io"
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/internal/pacing"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
-	"github.com/understudy-mq/understudy/session"
 )
 
 // Commands is a Session that batches the commands of a read burst. It merges the settlements of
@@ -64,13 +61,6 @@ func (c *Commands) Publish(channel uint16, mandatory, inPieces bool, rec *messag
 func (c *Commands) BeforePublish() {
 	c.settled.flush(c.Session)
 	c.pacer().Published()
-}
-
-// Presettled declares that the client awaits no outcome of the next Publish.
-func (c *Commands) Presettled() {
-	if s, ok := c.Session.(*session.Session); ok {
-		s.Presettled()
-	}
 }
 
 // PublishKnown encodes a publish with a deduplication id; rec is copied.
@@ -132,17 +122,10 @@ func (c *Commands) End() {
 	c.Session.End()
 }
 
-// Close is like End, but waits until the commands are durable if the session implements io.Closer.
-func (c *Commands) Close() *session.Error {
-	s, waits := c.Session.(io.Closer)
-	if !waits {
-		c.End()
-		return nil
-	}
+// Close implements Session.
+func (c *Commands) Close() error {
 	c.settled.flush(c.Session)
-	var why *session.Error
-	errors.As(s.Close(), &why)
-	return why
+	return c.Session.Close()
 }
 
 // settlement is a pending run of deliveries with consecutive tags, to be encoded as one command.

@@ -97,7 +97,7 @@ func TestWrittenDeliveriesAreReportedInBatches(t *testing.T) {
 	add := func(channel uint16, tag uint64, size uint32) {
 		e := session.Event{Channel: channel, Tag: tag}
 		e.Size = size
-		r.Add(&e)
+		r.Add(&e, 0)
 	}
 	for tag := range uint64(reportCount - 1) {
 		add(1, tag+1, 1)

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/amqp/internal/linger"
 	"github.com/understudy-mq/understudy/amqp/internal/pacing"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/crowd"
@@ -55,6 +56,9 @@ type Receiver interface {
 	// FrameSize returns the size of the frame at the start of b, or 0 if that is not known yet, and
 	// the maximum frame size.
 	FrameSize(b []byte) (octets, limit int)
+	// MayHoldSecret reports whether the incomplete frame at the start of b can be a login or a
+	// refresh, of which only a few large ones are read at once. FrameSize already knows its size.
+	MayHoldSecret(b []byte) bool
 	// Input processes the complete frames at the start of b, and returns the number of bytes consumed.
 	Input(b []byte) (taken int)
 	// Flush submits the commands of the frames processed so far. It may block while the broker has too
@@ -164,11 +168,15 @@ type Conn struct {
 	submitting atomic.Bool // the reader is passing input to the session, which may make it wait
 	midMessage atomic.Bool // the input so far ends within a frame or a body
 
+	closer        linger.Closer
+	needsReceipts atomic.Bool // set by noteNoAck
+
 	published atomic.Uint64 // messages of all its sessions
 	sent      atomic.Uint64
 
-	closedFor atomic.Pointer[session.Error] // the broker's first reason to close the connection, for the log
-	departure atomic.Pointer[departure]     // nil until Disconnect
+	closedFor  atomic.Pointer[session.Error] // the broker's first reason to close the connection, for the log
+	lastReport atomic.Pointer[lastReport]    // nil until FinishWriting
+	departure  atomic.Pointer[departure]     // nil until Disconnect
 
 	unwatch func()         // stops watching Options.Flow
 	waits   sync.WaitGroup // goroutines started by Await
@@ -182,6 +190,7 @@ type Conn struct {
 	left    bool   // the reader has stopped
 	broken  error  // the error that stopped the writer
 	info    Info
+	arrived int64 // bytes of the output that the client's host is known to have; see Unreceived
 
 	refusal      *session.Error     // the reason of a close that came before the session
 	cancelAttach context.CancelFunc // set while Attach waits for the session
@@ -275,7 +284,8 @@ func (c *Conn) end() {
 	c.ending.Do(func() {
 		close(c.over)
 		defer c.out.close()
-		_ = c.nc.Close()
+		c.Unreceived() // a closed socket cannot be asked
+		_ = c.closer.Close(c.nc, c.transport())
 	})
 }
 

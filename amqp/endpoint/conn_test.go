@@ -35,6 +35,7 @@ type toyReceiver struct {
 
 func (r *toyReceiver) Start()                               { r.c.Outbox().Notify("S") }
 func (r *toyReceiver) FrameSize([]byte) (octets, limit int) { return 1, 1 }
+func (r *toyReceiver) MayHoldSecret([]byte) bool            { return false }
 func (r *toyReceiver) Flush() error                         { return nil }
 func (r *toyReceiver) FlowChanged()                         { r.flows++ }
 func (r *toyReceiver) Full() bool                           { return r.full }
@@ -71,7 +72,7 @@ func (s *toySender) Send(events []session.Event, notices []Notice) error {
 	var b []byte
 	for i := range events {
 		b = append(b, 'e')
-		s.reports.Add(&events[i])
+		s.reports.Add(&events[i], 0)
 	}
 	for _, n := range notices {
 		b = append(b, n.Frame.(string)...)
@@ -129,6 +130,8 @@ type toySession struct {
 
 func (s *toySession) Detach() { s.detach++ }
 
+func (s *toySession) Group() uint64                   { return 0 }
+func (s *toySession) Expect([]session.Event)          {}
 func (s *toySession) Progress(uint16, string, uint64) {}
 
 func (s *toySession) Written(_ uint16, tag uint64) error {

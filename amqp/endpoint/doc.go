@@ -32,5 +32,5 @@
 // the writing one. Outbox, Status, and Conn's Info, Close and session.Endpoint methods are safe
 // from any goroutine.
 //
-// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
+// Not a supported API: the exported names exist for Understudy's own use, and may change.
 package endpoint

@@ -221,4 +221,5 @@ func (c *Conn) awaitStored(d *departure) {
 	for _, answer := range answers {
 		receive(ctx, nil, answer)
 	}
+	c.closer.Wait(c.opts.CloseTimeout, d.deadline)
 }

@@ -16,6 +16,8 @@ type MQTTOptions struct {
 	Exchange string // the topic exchange of all publishes and subscriptions
 	Prefetch uint16 // maximum unacknowledged deliveries of a client; at least 1
 
+	IgnoreRetain bool // no message is stored as retained
+
 	SessionExpiryMax time.Duration // also the expiry of a persistent session before MQTT 5.0
 	QueueType        string        // of persistent sessions: "classic" or "quorum"
 	TopicAliasMax    uint16        // 0 turns topic aliases off

@@ -32,7 +32,6 @@ type Info struct {
 	Group     uint64               // the Raft group of its session; 0 until the client is attached
 	ClientID  string               // MQTT's client id, or the session header of STOMP's CONNECTED
 	Exact     bool                 // the connection has an exact session, so its application will not notice a failover
-	HasTicket bool                 // that session can be resumed without a login
 
 	Published, Delivered uint64 // messages
 }

@@ -25,6 +25,8 @@ import (
 type Session interface {
 	Do(entry.Addressed)
 	Publish(channel uint16, mandatory, inPieces bool, rec *message.Record)
+	// Presettled declares that the client awaits no outcome of the next publish.
+	Presettled()
 	// Fragment encodes a piece of a large message body, before its Publish.
 	Fragment(channel uint16, piece []byte)
 	// FragmentOf is Fragment for a piece that consists of several slices.
@@ -47,9 +49,17 @@ type Session interface {
 	// Attachment returns the reference by which the state machine identifies the session and its
 	// current connection.
 	Attachment() entry.Ref
+	// Group returns the Raft group that has the session.
+	Group() uint64
+	// Expect announces upcoming deliveries, so that their bodies are fetched from another node in one batch.
+	Expect([]session.Event)
+	// AwaitApplied submits the commands, and reports whether it could wait until they were applied.
+	AwaitApplied() bool
 	Grant() session.Grant
 	Answered()
 	End()
+	// Close is End, but waits until the commands are durable.
+	Close() error
 	Detach()
 }
 
@@ -66,8 +76,8 @@ func Sessions(b *session.Broker) func(context.Context, session.Attach, session.E
 	}
 }
 
-// Look has functions that look up a vhost's queues, exchanges and bindings, as this node knows
-// them.
+// Look has functions that look up a vhost's queues, exchanges and bindings, in a state that has every
+// change from before the connection's last input.
 type Look struct {
 	Queue    func(vhost, name string) (Queue, bool)
 	Exchange func(vhost, name string) bool
@@ -121,8 +131,8 @@ type Options struct {
 	// Look looks up queues, exchanges and bindings.
 	Look Look
 	// LookFor returns functions that look up queues, exchanges and bindings, and that call failed if a
-	// vhost cannot be read. If it is set, it replaces Look.
-	LookFor func(failed func(error)) Look
+	// vhost cannot be read. input counts the connection's input. If it is set, it replaces Look.
+	LookFor func(input func() uint64, failed func(error)) Look
 	// API answers the requests to /api/ of AMQP 1.0's /management; may be nil. It may block.
 	API func(context.Context, APIRequest) APIResponse
 
@@ -133,9 +143,12 @@ type Options struct {
 	Tuning Tuning
 	// ReceivedTime gives AMQP 1.0 consumers the header message.HeaderReceived as an annotation.
 	ReceivedTime bool
+	// Gathered gets each change of the memory of a connection's incomplete AMQP 1.0 messages, on its reading goroutine. May be nil.
+	Gathered func(bytes int)
 
 	MaxMessageBytes  uint64        // default 16 MiB
 	HandshakeTimeout time.Duration // from the protocol header to the attached session, excluding authentication; default 10 s
+	DefaultVhost     string        // of AMQP 1.0 clients that name none; default "/"
 	CloseTimeout     time.Duration // for the client's reply to a close, and for the last write; default 3 s
 	LoginDelay       time.Duration // delay before the reply to a failed login; default 500 ms
 	OccupiedWait     time.Duration // longest wait of a declare for another connection's exclusive queue; default 10 s
@@ -186,9 +199,11 @@ type Options struct {
 	// Deployment returns the id that the sites of this deployment share, or "". It is called for every connection, and
 	// may be nil.
 	Deployment func() string
-	// Reached takes a sidecar's report of the standbys that it can reach. The sidecar has not logged in. Reached must not
-	// block, and may be nil.
+	// Reached takes a sidecar's report of the standbys that it can reach. The sidecar has shown the result of Pass in
+	// place of a login. Reached must not block, and may be nil if Pass is.
 	Reached func(peer string, sidecar uint64, report string)
+	// Pass returns the secret that sidecars get at a login, or "" if there is none yet. It must not block, and may be nil.
+	Pass func() string
 	// Ticket checks the ticket with which a client resumes an exact session. It returns nil and no error if the client
 	// must log in as usual. Errors are as for Authenticate. It may be nil.
 	Ticket func(text string, peer net.Addr) (*auth.Identity, error)
@@ -213,13 +228,18 @@ func (o *Options) EnsureDefaults() {
 	o.Tuning = cmp.Or(o.Tuning, DefaultTuning())
 	o.MaxMessageBytes = cmp.Or(o.MaxMessageBytes, 16<<20)
 	o.HandshakeTimeout = cmp.Or(o.HandshakeTimeout, 10*time.Second)
+	o.DefaultVhost = cmp.Or(o.DefaultVhost, "/")
 	o.CloseTimeout = cmp.Or(o.CloseTimeout, 3*time.Second)
 	o.LoginDelay = cmp.Or(o.LoginDelay, 500*time.Millisecond)
 	o.OccupiedWait = cmp.Or(o.OccupiedWait, 10*time.Second)
 	o.Product = cmp.Or(o.Product, compatibleProduct)
 	o.Platform = cmp.Or(o.Platform, "Go")
-	o.Process = cmp.Or(o.Process, RandomName())
-	o.MQTT = cmp.Or(o.MQTT, DefaultMQTT())
+	if o.Process == "" {
+		o.Process = RandomName()
+	}
+	if o.MQTT == nil {
+		o.MQTT = DefaultMQTT()
+	}
 	o.STOMP = cmp.Or(o.STOMP, DefaultSTOMP())
 	if o.secrets == nil {
 		o.secrets = fair.NewTurns(secretsAtOnce)

@@ -93,6 +93,9 @@ func (c *Conn) follow(plan pacing.Plan) {
 // processed.
 func (c *Conn) burst() {
 	receiver := c.protocol.Receiver
+	if !c.closer.Enabled() {
+		c.noteNoAck()
+	}
 	for {
 		c.submitting.Store(true)
 		err := receiver.Flush()

@@ -442,13 +442,10 @@ func (r *Readers) lend(x *reader, list []message.Numbered) {
 // all. read reports whether tag belongs to a stream. If so, queues is the tag up to which the
 // caller must settle queue deliveries too, or 0. A named session may settle a tag of an earlier
 // connection, which has no effect.
-func (r *Readers) Settle(channel uint16, tag uint64, multiple, named bool) (read bool, queues uint64) {
-	return r.SettleAs(entry.Accepted, channel, tag, multiple, named)
-}
-
-// SettleAs is Settle with an outcome. A requeued message is not sent again on this connection, but a
+//
+// A requeued message is not sent again on this connection, but a
 // named session resumes at it, unless the client finishes a later message first.
-func (r *Readers) SettleAs(o entry.Outcome, channel uint16, tag uint64, multiple, named bool) (read bool, queues uint64) {
+func (r *Readers) Settle(o entry.Outcome, channel uint16, tag uint64, multiple, named bool) (read bool, queues uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c := r.channels[channel]

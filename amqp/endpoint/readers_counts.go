@@ -30,14 +30,11 @@ func amqpVersion(amqp10 bool) entry.Protocol {
 	return entry.ProtocolAMQP091
 }
 
-// Traffic returns the counts of AMQP 1.0 or 0-9-1.
-func (s *StreamCounts) Traffic(amqp10 bool) *core.Traffic { return s.TrafficOf(amqpVersion(amqp10)) }
-
 // TrafficOf returns the counts of a protocol. Every settlement counts as an acknowledgement,
 // because a stream treats all alike.
 func (s *StreamCounts) TrafficOf(p entry.Protocol) *core.Traffic {
 	c := s.of(p)
-	t := &core.Traffic{Protocol: p, AMQP10: p == entry.ProtocolAMQP10}
+	t := &core.Traffic{Protocol: p}
 	t.Delivered = c.delivered.Load()
 	t.DeliveredNoAck = c.deliveredNoAck.Load()
 	t.Acknowledged = c.settled.Load()

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/session"
@@ -84,7 +85,7 @@ func TestAReaderGetsAsManyMessagesAsItsCreditAllows(t *testing.T) {
 	last := sends(t, r, 10)
 	settle := func(tag uint64, multiple, wantRead bool, wantQueues uint64) {
 		t.Helper()
-		if read, queues := r.Settle(1, tag, multiple, false); read != wantRead || queues != wantQueues {
+		if read, queues := r.Settle(entry.Accepted, 1, tag, multiple, false); read != wantRead || queues != wantQueues {
 			t.Errorf("tag %d: %v, %d, want %v, %d", tag, read, queues, wantRead, wantQueues)
 		}
 	}
@@ -116,7 +117,7 @@ func TestAMultipleAckCoversEarlierQueueAndStreamDeliveries(t *testing.T) {
 	r, s := &Readers{wake: func() {}}, &toyStream{end: 2}
 	reading(r, "a", 2, s)
 	first := sends(t, r, 2) - 1
-	if read, queues := r.Settle(1, first, true, false); !read || queues != 5 {
+	if read, queues := r.Settle(entry.Accepted, 1, first, true, false); !read || queues != 5 {
 		t.Errorf("the first: %v, up to %d of queues, want those sent before the reader came, up to 5", read, queues)
 	}
 	first++
@@ -126,17 +127,17 @@ func TestAMultipleAckCoversEarlierQueueAndStreamDeliveries(t *testing.T) {
 	s.wake()
 	second := sends(t, r, 1)
 	r.Sent(1, 8)
-	if read, queues := r.Settle(1, 7, true, false); read || queues != 0 {
+	if read, queues := r.Settle(entry.Accepted, 1, 7, true, false); read || queues != 0 {
 		t.Errorf("a queue's tag: %v, %d", read, queues)
 	}
-	if read, _ := r.Settle(1, first, false, false); read {
+	if read, _ := r.Settle(entry.Accepted, 1, first, false, false); read {
 		t.Error("what was sent before a queue's delivery is not settled with it")
 	}
-	if read, queues := r.Settle(1, second, true, false); !read || queues != 7 {
+	if read, queues := r.Settle(entry.Accepted, 1, second, true, false); !read || queues != 7 {
 		t.Errorf("a stream's tag: %v, up to %d of queues, want 7", read, queues)
 	}
 	r.Forget(1)
-	if read, _ := r.Settle(1, second, false, false); read {
+	if read, _ := r.Settle(entry.Accepted, 1, second, false, false); read {
 		t.Error("a new channel has an old one's deliveries")
 	}
 }
@@ -188,12 +189,12 @@ func TestProgressIsReportedUpToTheFirstUnsettledMessage(t *testing.T) {
 		p.told = nil
 	}
 	wants()
-	r.Settle(1, last-3, false, true) // settles the second delivery
+	r.Settle(entry.Accepted, 1, last-3, false, true) // settles the second delivery
 	wants()
-	r.Settle(1, last-2, true, true) // settles the first and third deliveries
+	r.Settle(entry.Accepted, 1, last-2, true, true) // settles the first and third deliveries
 	wants("a on 1 at 3")
 	wants()
-	r.Settle(1, 0, true, true)
+	r.Settle(entry.Accepted, 1, 0, true, true)
 	wants("a on 1 at 5")
 }
 
@@ -216,10 +217,10 @@ func TestATagOfAnEarlierConnectionIsSettledAndNeverUsedAgain(t *testing.T) {
 		t.Errorf("tag %d was used on the connection before, up to %d", first, last)
 	}
 	for named, want := range map[bool]bool{true: true, false: false} {
-		if read, queues := next.Settle(1, last, true, named); read != want || queues != 0 {
+		if read, queues := next.Settle(entry.Accepted, 1, last, true, named); read != want || queues != 0 {
 			t.Errorf("in a named session %v: %v, %d", named, read, queues)
 		}
-		if read, _ := (&Readers{}).Settle(1, last, false, named); read != want {
+		if read, _ := (&Readers{}).Settle(entry.Accepted, 1, last, false, named); read != want {
 			t.Errorf("without a reader, in a named session %v: %v", named, read)
 		}
 	}
@@ -241,7 +242,7 @@ func TestIdleReadersCostNothingWhileAnotherReads(t *testing.T) {
 	if r.turns.len()+len(r.moved) != 0 {
 		t.Fatalf("%d readers are queued and %d await a report, want none", r.turns.len(), len(r.moved))
 	}
-	r.Settle(1, last, false, false)
+	r.Settle(entry.Accepted, 1, last, false, false)
 	dry[7].end++
 	dry[7].wake()
 	if r.turns.len() != 2 || len(r.moved) != 1 {

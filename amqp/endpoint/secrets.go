@@ -18,21 +18,13 @@ const (
 	secretHold = 200 * time.Millisecond
 )
 
-// SecretReceiver is a Receiver that can recognise frames that may carry a login token, so that only
-// a few large ones are read at once.
-type SecretReceiver interface {
-	// MayHoldSecret reports whether the incomplete frame at the start of b can be a login or a
-	// refresh. FrameSize already knows its size.
-	MayHoldSecret(b []byte) bool
-}
-
 // awaitSecret waits until the connection may read the rest of a frame of so many bytes, if that is
 // a large login or refresh. It belongs to the reading goroutine, as does finishSecret.
 func (c *Conn) awaitSecret(frame int) {
 	if frame <= readBytesMin || c.releaseSecret != nil {
 		return
 	}
-	if r, ok := c.protocol.Receiver.(SecretReceiver); !ok || !r.MayHoldSecret(c.in.octets()) {
+	if !c.protocol.Receiver.MayHoldSecret(c.in.octets()) {
 		return
 	}
 	began := time.Now()

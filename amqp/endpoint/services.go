@@ -65,9 +65,9 @@ func (c *Conn) Heartbeats(silence, beat time.Duration) {
 }
 
 // SuggestNode asks a sidecar to continue the connection at the node with a client address. It does nothing unless
-// Info.HasTicket is set.
+// Info.Exact is set.
 func (c *Conn) SuggestNode(address string) {
-	if c.Info().HasTicket {
+	if c.Info().Exact {
 		c.out.Notify(&exact.Move{Address: address})
 	}
 }

@@ -1,12 +1,12 @@
 package endpoint
 
 import (
-	"crypto/tls"
 	"sync"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/understudy-mq/understudy/amqp/internal/linger"
 )
 
 // An MQTT client awaits no reply to its DISCONNECT, so its next CONNECT can overtake the last
@@ -98,19 +98,7 @@ func (x *subscriber) releaseSuccessors() {
 
 // hasUnreadInput reports whether the operating system has bytes for the connection.
 func (c *Conn) hasUnreadInput() bool {
-	nc := c.transport()
-	if secured, ok := nc.(*tls.Conn); ok {
-		nc = secured.NetConn()
-	}
-	tcp, ok := nc.(syscall.Conn)
-	if !ok {
-		return false
-	}
-	raw, err := tcp.SyscallConn()
-	if err != nil {
-		return false
-	}
 	n := 0
-	_ = raw.Control(func(fd uintptr) { n, _, _ = unix.Recvfrom(int(fd), make([]byte, 1), unix.MSG_PEEK) }) // a closed socket has none
+	linger.Control(c.transport(), func(fd int) { n, _, _ = unix.Recvfrom(fd, make([]byte, 1), unix.MSG_PEEK) })
 	return n > 0
 }

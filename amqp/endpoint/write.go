@@ -2,7 +2,6 @@ package endpoint
 
 import (
 	"errors"
-	"io"
 	"os"
 	"time"
 
@@ -44,8 +43,14 @@ func (c *Conn) writeTurns() (rests bool) {
 		if c.isOver() {
 			break
 		}
+		report := c.lastReport.Load() // first, so that the report follows all events before the request
 		events, notices, last = c.out.Take(events, notices)
-		err := c.turn(events, notices)
+		var err error
+		if report == nil {
+			err = c.turn(events, notices)
+		} else {
+			err = c.turnWithLastReport(report, events, notices)
+		}
 		if err == nil && c.readers.Any() && !c.protocol.Sender.Closed() && c.departure.Load() == nil {
 			err = c.readOn()
 		}
@@ -85,16 +90,12 @@ func (c *Conn) isOver() bool {
 	}
 }
 
-// expecter is a Session that can be notified of upcoming deliveries, so that it fetches their
-// bodies from another node in one batch.
-type expecter interface{ Expect([]session.Event) }
-
 // turn does one round of the writer. A round must not allocate: during a garbage collection, each
 // goroutine's first allocation has to mark 64 KiB, and thousands of writers would stall the node.
 func (c *Conn) turn(events []session.Event, notices []Notice) error {
 	sender, clock := c.protocol.Sender, &c.clock
 	if len(events)+len(notices) > 0 {
-		if s, ok := c.Session().(expecter); ok {
+		if s := c.Session(); s != nil {
 			s.Expect(events)
 		}
 		if err := sender.Send(events, notices); err != nil {
@@ -237,15 +238,3 @@ func (p *pace) call(at time.Time, out *Outbox) {
 
 // WriteBytes is the number of encoded bytes at which a Sender flushes its buffer within a batch.
 const WriteBytes = 256 << 10
-
-// WriteOut writes buf to w, unless failed holds an earlier error. It returns an empty buffer for
-// reuse, and the first error.
-func WriteOut(w io.Writer, buf []byte, failed error) ([]byte, error) {
-	if len(buf) > 0 && failed == nil {
-		_, failed = w.Write(buf)
-	}
-	if cap(buf) > 4*WriteBytes {
-		return nil, failed
-	}
-	return buf[:0], failed
-}

@@ -10,5 +10,5 @@
 //
 // Concurrency: one goroutine calls Accept; any may call Close, and the methods of Balancers.
 //
-// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
+// Not a supported API: the exported names exist for Understudy's own use, and may change.
 package listener

@@ -1,14 +1,13 @@
 package listener
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/binary"
-	"errors"
-	"fmt"
 	"io"
 	"net/netip"
-	"strconv"
-	"strings"
+
+	"github.com/pires/go-proxyproto"
 )
 
 // Constants of HAProxy's specification of the PROXY protocol.
@@ -16,117 +15,47 @@ const (
 	signatureV1 = "PROXY"
 	signatureV2 = "\r\n\r\n\x00\r\nQUIT\n"
 	lineBytes   = 107 // the longest header of version 1
+	headBytes   = 16  // the fixed part of version 2, which ends with the length of the rest
 
-	commandLocal = 0x20 // the balancer's own connection, such as a health check
-	commandProxy = 0x21
-
-	familyUnknown      = 0x00
-	familyTCP4         = 0x11
-	familyTCP6         = 0x21
-	familyUDP4         = 0x12
-	familyUDP6         = 0x22
-	familyUnix         = 0x31
-	familyUnixDatagram = 0x32
+	// unknownClient begins a header that every receiver must accept, but the library refuses.
+	unknownClient = signatureV2 + "\x21\x00"
 )
 
 // proxyHeader has the two ends of a client's connection to a balancer. Both are zero if the
 // balancer names no TCP client.
 type proxyHeader struct{ client, server netip.AddrPort }
 
-// readProxyHeader reads a header of either version, and no byte beyond it.
+// readProxyHeader reads a header of either version, and no byte beyond it. The library reads ahead,
+// and refuses a line that arrives in pieces, so it gets the header only when that is complete.
 func readProxyHeader(r io.Reader) (proxyHeader, error) {
-	var start [len(signatureV1)]byte
-	if _, err := io.ReadFull(r, start[:]); err != nil {
-		return proxyHeader{}, err
-	}
-	switch string(start[:]) {
-	case signatureV1:
-		return readTextHeader(r)
-	case signatureV2[:len(start)]:
-		return readBinaryHeader(io.MultiReader(bytes.NewReader(start[:]), r))
-	}
-	return proxyHeader{}, fmt.Errorf("the connection begins with %q", start[:])
-}
-
-// readTextHeader reads the part of a version 1 header that follows the signature.
-func readTextHeader(r io.Reader) (proxyHeader, error) {
-	var line [lineBytes]byte
-	for n := copy(line[:], signatureV1); n < len(line); n++ {
-		if _, err := io.ReadFull(r, line[n:n+1]); err != nil {
+	var raw bytes.Buffer
+	for n := len(signatureV1); n > 0; n = missingBytes(raw.Bytes()) {
+		if _, err := io.CopyN(&raw, r, int64(n)); err != nil {
 			return proxyHeader{}, err
 		}
-		if line[n] == '\n' {
-			return parseTextHeader(string(line[:n+1]))
-		}
 	}
-	return proxyHeader{}, fmt.Errorf("the header has no line end within %d bytes", lineBytes)
-}
-
-func parseTextHeader(line string) (proxyHeader, error) {
-	text, ended := strings.CutSuffix(line, "\r\n")
-	switch f := strings.Split(text, " "); {
-	case !ended || len(f) < 2 || f[0] != signatureV1:
-	case f[1] == "UNKNOWN":
+	if bytes.HasPrefix(raw.Bytes(), []byte(unknownClient)) {
 		return proxyHeader{}, nil
-	case len(f) == 6:
-		h := proxyHeader{textAddress(f[1], f[2], f[4]), textAddress(f[1], f[3], f[5])}
-		if h.client.IsValid() && h.server.IsValid() {
-			return h, nil
-		}
 	}
-	return proxyHeader{}, fmt.Errorf("the header %q is malformed", line)
-}
-
-// textAddress returns the zero value unless host and port are an address of the family.
-func textAddress(family, host, port string) netip.AddrPort {
-	ip, _ := netip.ParseAddr(host) // an invalid address has no family
-	inFamily := (family == "TCP4" && ip.Is4()) || (family == "TCP6" && ip.Is6())
-	number, err := strconv.ParseUint(port, 10, 16)
-	padded := len(port) > 1 && port[0] == '0'
-	if err != nil || padded || !inFamily || ip.Zone() != "" {
-		return netip.AddrPort{}
-	}
-	return netip.AddrPortFrom(ip, uint16(number))
-}
-
-// readBinaryHeader reads a version 2 header, and discards its optional fields.
-func readBinaryHeader(r io.Reader) (h proxyHeader, err error) {
-	var head [16]byte
-	if _, err := io.ReadFull(r, head[:]); err != nil {
-		return h, err
-	}
-	command, family := head[12], head[13]
-	rest := &io.LimitedReader{R: r, N: int64(binary.BigEndian.Uint16(head[14:]))}
-	switch {
-	case string(head[:12]) != signatureV2 || (command != commandLocal && command != commandProxy):
-		err = fmt.Errorf("the header %q is malformed", head[:])
-	case command == commandLocal, family == familyUnknown:
-	case family == familyUDP4, family == familyUDP6, family == familyUnix, family == familyUnixDatagram: // these count as unknown
-	case family == familyTCP4:
-		h, err = readAddresses(rest, 4)
-	case family == familyTCP6:
-		h, err = readAddresses(rest, 16)
-	default:
-		err = fmt.Errorf("the header names the protocol %#x, which the specification does not define", family)
-	}
-	if err == nil {
-		_, err = io.CopyN(io.Discard, r, rest.N)
-	}
-	return h, err
-}
-
-// readAddresses reads two IP addresses of the given size in bytes, and then their ports.
-func readAddresses(r *io.LimitedReader, size int) (proxyHeader, error) {
-	b := make([]byte, 2*size+4)
-	if r.N < int64(len(b)) {
-		return proxyHeader{}, errors.New("the header is too short for its addresses")
-	}
-	if _, err := io.ReadFull(r, b); err != nil {
+	h, err := proxyproto.Read(bufio.NewReaderSize(&raw, raw.Len()))
+	if err != nil {
 		return proxyHeader{}, err
 	}
-	address := func(i int) netip.AddrPort {
-		ip, _ := netip.AddrFromSlice(b[i*size : (i+1)*size])
-		return netip.AddrPortFrom(ip, binary.BigEndian.Uint16(b[2*size+2*i:]))
+	if client, server, ok := h.TCPAddrs(); ok && h.Command.IsProxy() {
+		return proxyHeader{client.AddrPort(), server.AddrPort()}, nil
 	}
-	return proxyHeader{address(0), address(1)}, nil
+	return proxyHeader{}, nil
+}
+
+// missingBytes returns how many more bytes are certain to belong to the header that begins with raw.
+func missingBytes(raw []byte) int {
+	switch start := string(raw[:len(signatureV1)]); {
+	case start == signatureV1 && raw[len(raw)-1] != '\n' && len(raw) < lineBytes:
+		return 1
+	case start != signatureV2[:len(start)]:
+		return 0
+	case len(raw) < headBytes:
+		return headBytes - len(raw)
+	}
+	return headBytes + int(binary.BigEndian.Uint16(raw[headBytes-2:])) - len(raw)
 }

@@ -50,6 +50,7 @@ var validHeaders = []struct{ from, header, client string }{
 	{"10.0.0.1", signatureV2 + "\x21\x21\x00\x24" + strings.Repeat(string(net.ParseIP("2001:db8::7")), 2) + addresses4[8:],
 		"[2001:db8::7]:5"},
 	{"10.0.0.1", signatureV2 + "\x20\x11\x00\x0c" + addresses4, "10.0.0.1:9"},
+	{"10.0.0.1", signatureV2 + "\x21\x00\x00\x00", "10.0.0.1:9"},
 	{"10.0.0.1", signatureV2 + "\x21\x12\x00\x0c" + addresses4, "10.0.0.1:9"},
 	{"10.0.0.1", signatureV2 + "\x21\x22\x00\x24" + strings.Repeat("a", 36), "10.0.0.1:9"},
 	{"10.0.0.1", signatureV2 + "\x21\x32\x00\xd8" + strings.Repeat("a", 216), "10.0.0.1:9"},
@@ -91,6 +92,7 @@ func TestAnInvalidHeaderIsRefusedWithItsRemedy(t *testing.T) {
 		signatureV2 + "\x31\x11\x00\x0c" + addresses4,
 		signatureV2 + "\x21\x13\x00\x0c" + addresses4,
 		"PROXY TCP6 ::1 ::1 01 2\r\n",
+		signatureV2 + "\x21\x11\x10\x01" + strings.Repeat("a", 4097),
 		signatureV2 + "\x21\x11\x00\x0b" + addresses4,
 	} {
 		var log bytes.Buffer

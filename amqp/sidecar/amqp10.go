@@ -10,9 +10,11 @@ import (
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/internal/exact"
 	"github.com/understudy-mq/understudy/amqp/internal/tunnel"
+	"github.com/understudy-mq/understudy/amqp/sidecar/internal/frames"
+	"github.com/understudy-mq/understudy/amqp/sidecar/internal/state"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	v10 "github.com/understudy-mq/understudy/amqp/v10"
-	"github.com/understudy-mq/understudy/internal/longlock"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
 	"github.com/understudy-mq/understudy/session/auth"
@@ -26,77 +28,84 @@ const reconnectGrace = 250 * time.Millisecond
 
 // frontEnd is the state of an AMQP 1.0 application's connection.
 type frontEnd struct {
-	outer   *conn
+	outer   *application
 	app     *tunnel.Application
-	own     *conn // carries the connection's own session
+	own     *carrier // carries the connection's own session
 	session *tunnel.Session
 	refusal error // of that session
 	conn    *endpoint.Conn
+
+	gathered int // the memory of its incomplete messages
 }
 
 // serveAMQP10 runs the connection of an application that has sent the header of AMQP 1.0.
-func (c *conn) serveAMQP10() {
-	d := newDialog(&c.app)
-	m := c.s.memory
-	budget := tunnel.Memory{Input: &m.input, Output: &m.output, Share: m.share, Release: m.largeOutput.Release}
-	x := &frontEnd{outer: c, app: tunnel.NewApplication(c.app.Conn, budget)}
+func (a *application) serveAMQP10() {
+	d := newDialog(a)
+	m := &a.s.shared
+	budget := tunnel.Memory{Input: &m.Input, Output: &m.Output, Share: m.Share, Release: a.s.large.release}
+	x := &frontEnd{outer: a, app: tunnel.NewApplication(a.Conn, budget)}
 	defer x.app.End()
 	var o *opening
-	x.own, x.session, o, x.refusal = x.open(nil, func(inner *conn) { inner.login.dialog = d })
-	why := final(x.refusal)
+	x.own, x.session, o, x.refusal = x.open(nil, func(l *login) { l.dialog = d })
+	why := frames.Final(x.refusal)
 	switch {
 	case x.refusal == nil && o.resumed == nil:
-		c.forwardAfter(d, o.unprotected)
+		forwarder{a}.connect(o.unprotected, d.skipAnswers)
 	case x.refusal == nil:
 		x.run(d)
 	case why == nil: // the application has gone
 	case why.ReplyCode == wire.ReplyNotImplemented || why.ReplyCode == wire.ReplyFrameError || why.ReplyCode == wire.ReplySyntaxError:
-		c.forwardAfter(d, reasonOf(why))
+		forwarder{a}.connect(frames.Reason(why), d.skipAnswers)
 	case d.openAt > 0:
 		x.run(d)
 	case d.withSASL:
 		d.refuseLogin(why)
 	case why.ReplyCode == wire.ReplyAccessRefused:
-		c.forwardAfter(d, "it has no login")
+		forwarder{a}.connect("it has no login", d.skipAnswers)
 	}
 }
 
 // open opens a tunnel. Its connection keeps running only if the opening has an exact session, and precedes unwanted.
-func (x *frontEnd) open(unwanted <-chan struct{}, prepare func(*conn)) (*conn, *tunnel.Session, *opening, error) {
+func (x *frontEnd) open(unwanted <-chan struct{}, prepare func(*login)) (*carrier, *tunnel.Session, *opening, error) {
 	s := x.outer.s
 	carried, pipe := x.app.NewSession()
-	c := newConn(s, pipe)
-	c.front = x.app
-	prepare(c)
+	a := newApplication(s, pipe)
+	c := newApplicationConn(a)
+	own := &carrier{c: c, front: x.app}
+	c.tunnel = own
+	prepare(c.login)
 	var o *opening
 	var err error
 	opened := make(chan struct{})
-	started := s.run(c, func() {
+	started := s.run(a, c, func() {
+		defer c.abortUnlessKept()
 		func() {
 			defer close(opened)
 			err = errApplicationGone // in case of a panic
-			o, err = c.openTunnel()
+			o, err = own.open()
 		}()
 		if err == nil && o.resumed != nil {
-			c.protect(o)
+			c.protect(a, o)
 		}
 	})
 	if !started {
-		return nil, nil, nil, closeWith(wire.ReplyConnectionForced, "stopping")
+		c.abort()
+		return nil, nil, nil, frames.Forced("stopping")
 	}
 	select {
 	case <-opened:
-		return c, carried, o, err
+		return own, carried, o, err
 	case <-unwanted:
 		c.abort()
 		return nil, nil, nil, errApplicationGone
 	}
 }
 
-func (c *conn) openTunnel() (*opening, error) {
-	o, err := c.find(c.ctx, search{since: time.Now(), logsIn: true, try: c.handshake})
-	if why := final(err); why != nil && why.ReplyCode == wire.ReplyPreconditionFailed && task.Sleep(c.ctx, reconnectGrace) {
-		o, err = c.find(c.ctx, search{since: time.Now(), logsIn: true, try: c.handshake})
+func (x *carrier) open() (*opening, error) {
+	c := x.c
+	o, err := c.find(c.ctx, time.Now(), c.handshake)
+	if why := frames.Final(err); why != nil && why.ReplyCode == wire.ReplyPreconditionFailed && task.Sleep(c.ctx, reconnectGrace) {
+		o, err = c.find(c.ctx, time.Now(), c.handshake)
 	}
 	if err == nil && o.resumed == nil {
 		o.close()
@@ -107,20 +116,29 @@ func (c *conn) openTunnel() (*opening, error) {
 
 // run serves the application from its open frame on.
 func (x *frontEnd) run(d *dialog) {
-	c := x.outer
-	c.mu.Lock()
-	c.hasFrontEnd = true
-	c.mu.Unlock()
-	_ = c.app.SetDeadline(time.Time{}) // the front end's reads report a closed socket
-	unread := bytes.Clone(c.app.unread()[d.openAt:])
-	c.app.release()
-	x.conn = endpoint.NewConn(c.app.Conn, time.Now(), x.options(), func(conn *endpoint.Conn, o *endpoint.Options) endpoint.Protocol {
+	a := x.outer
+	if !a.s.assign(a, x) {
+		return
+	}
+	_ = a.SetDeadline(time.Time{}) // the front end's reads report a closed socket
+	unread := bytes.Clone(a.unread()[d.openAt:])
+	a.release()
+	x.conn = endpoint.NewConn(a.Conn, time.Now(), x.options(), func(conn *endpoint.Conn, o *endpoint.Options) endpoint.Protocol {
 		return v10.Continue(conn, o, unread)
 	})
-	x.app.ReadAhead = func() func() { return x.conn.ReadAhead(&c.s.memory.input, c.s.memory.window) }
+	x.app.ReadAhead = func() func() { return x.conn.ReadAhead(&a.s.shared.Input, a.s.shared.Window) }
 	x.app.Close = x.close
+	defer func() { x.gather(-x.gathered) }()
 	x.conn.Serve(func() {})
 }
+
+func (x *frontEnd) gather(bytes int) {
+	x.gathered += bytes
+	x.outer.s.shared.Input.Add(int64(bytes))
+}
+
+// stop implements role. The stop of the connections that carry its sessions closes the front end.
+func (*frontEnd) stop() {}
 
 func (x *frontEnd) close(why *session.Error) {
 	if tunnel.IsBlameless(why) {
@@ -134,11 +152,12 @@ func (x *frontEnd) close(why *session.Error) {
 func (x *frontEnd) options() *endpoint.Options {
 	node := &exact.Opened{User: "unknown"}
 	if x.refusal == nil {
-		node = x.own.opened.Load()
+		node = x.own.Opened()
 	}
 	o := &endpoint.Options{
 		Authenticate:    func(string, string, net.Addr) (string, error) { return node.User, nil }, // a node has checked the login
 		Attach:          x.attach,
+		Gathered:        x.gather,
 		Flow:            &x.app.Flow,
 		Tuning:          endpoint.Tuning{FrameMax: node.FrameMax, Heartbeat: time.Duration(node.HeartbeatSeconds) * time.Second},
 		ReceivedTime:    node.ReceivedTime,
@@ -166,11 +185,11 @@ func (x *frontEnd) attach(_ context.Context, a session.Attach, e session.Endpoin
 	} else {
 		e = parting{e, x}
 	}
-	if why := final(err); why != nil {
+	if why := frames.Final(err); why != nil {
 		return nil, tunnel.ErrorOf(&why.ConnectionClose)
 	}
 	if err == nil {
-		err = s.Attach(carrier{c}, e)
+		err = s.Attach(c, e)
 	}
 	if err != nil {
 		return nil, err // a nil session would be a non-nil interface
@@ -179,16 +198,17 @@ func (x *frontEnd) attach(_ context.Context, a session.Attach, e session.Endpoin
 }
 
 // openPart opens the session of a link that outlives its connection.
-func (x *frontEnd) openPart(a session.Attach) (*conn, *tunnel.Session, error) {
+func (x *frontEnd) openPart(a session.Attach) (*carrier, *tunnel.Session, error) {
 	defer x.app.ReadAhead()()
-	c, s, o, err := x.open(x.session.Done(), func(part *conn) {
-		x.own.mu.Lock()
-		defer x.own.mu.Unlock()
-		part.login = x.own.login
-		part.login.mu = new(longlock.Mutex)
-		part.secret = x.own.secret
-		part.ticket = x.own.ticket
-		part.login.tunnel = &exact.Tunnel{
+	c, s, o, err := x.open(x.session.Done(), func(part *login) {
+		own := x.own.c
+		own.await(func(status state.Status) bool { return status.Phase != state.Opening })
+		own.mu.Lock()
+		defer own.mu.Unlock()
+		part.credentials = own.login.credentials
+		part.secret.Store(own.login.secret.Load())
+		part.ticket = own.login.ticket
+		part.tunnel = &exact.Tunnel{
 			Version: exact.TunnelVersion, Container: a.ClientID, Part: a.Part.Key, Expiry: a.Part.Expiry, Parent: a.Client.Parent,
 		}
 	})
@@ -196,7 +216,7 @@ func (x *frontEnd) openPart(a session.Attach) (*conn, *tunnel.Session, error) {
 		x.session.GiveUp()
 	}
 	if err == nil && o.resumed == nil {
-		err = closeWith(wire.ReplyConnectionForced, "a link cannot be kept at present: %s", o.unprotected)
+		err = frames.Forced("a link cannot be kept at present: %s", o.unprotected)
 	}
 	return c, s, err
 }
@@ -214,16 +234,9 @@ func (p parting) Closed(why *session.Error) {
 		p.Endpoint.Closed(why)
 		return
 	}
-	c := p.of.outer
-	c.spawn(func() {
-		p.of.conn.Disconnect(c.ctx, endpoint.Disconnection{Why: *why, JobsUntil: time.Now(), ConfirmWait: time.Second})
-	})
-}
-
-// forwardAfter forwards a connection whose handshake the sidecar has begun to answer.
-func (c *conn) forwardAfter(d *dialog, reason string) {
-	if o, err := c.find(c.ctx, search{since: time.Now(), try: c.connectPlain}); err == nil {
-		o.unprotected = reason
-		c.forward(o, d.skipAnswers)
-	}
+	a := p.of.outer
+	go func() {
+		defer panics.Recover(a.s.o.Logger, panics.Connection, a.stop)
+		p.of.conn.Disconnect(a.s.ctx, endpoint.Disconnection{Why: *why, JobsUntil: time.Now(), ConfirmWait: time.Second})
+	}()
 }

@@ -2,14 +2,13 @@ package sidecar
 
 import (
 	"errors"
-	"net"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/understudy-mq/understudy/amqp/internal/exact"
+	"github.com/understudy-mq/understudy/amqp/sidecar/internal/frames"
+	"github.com/understudy-mq/understudy/amqp/sidecar/internal/state"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
-	"github.com/understudy-mq/understudy/internal/longlock"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 )
@@ -22,19 +21,25 @@ import (
 const (
 	// watchDelay lets the closed connections of a busy application share one watch.
 	watchDelay = time.Second
-	// unwatchedWait is how long the input is kept if no watch can log in.
-	unwatchedWait = 10 * time.Minute
 	// limitPause is the wait between two watches that a connection limit refuses.
 	limitPause = 10 * time.Second
 	// closedBytes is about the memory of a closed connection without its input.
 	closedBytes = 4 << 10
 )
 
-// closedConns has the closed connections whose publishes a standby may not have.
+// closedConns has the connections whose sessions are kept.
 type closedConns struct {
 	mu      sync.Mutex
-	byVhost map[string][]*conn   // a vhost has an entry while its goroutine runs
-	all     map[*conn]generation // as of the close; includes those that the goroutines have taken
+	byVhost map[string][]*closedConn // a vhost has an entry while its watch runs
+	all     map[*conn]generation     // as of the close; includes those that the watches have taken
+}
+
+// closedConn is a watch's record of a connection.
+type closedConn struct {
+	*conn
+	as      *login    // its own, or a successor
+	refused time.Time // when the watch could not use that
+	atLimit bool      // a connection limit has refused it, so a later try can succeed
 }
 
 func (x *closedConns) isEmpty() bool {
@@ -55,220 +60,176 @@ func (x *closedConns) hasOlder(promoted generation) bool {
 	return false
 }
 
-func (x *closedConns) remove(c *conn) {
+// keepClosed carries out state.Keep. c.mu is held.
+func (s *Sidecar) keepClosed(c *conn) {
+	x := &s.closed
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	delete(x.all, c)
-}
-
-// headless returns a connection without an application, which logs in as c does.
-func (c *conn) headless() *conn {
-	nc, _ := net.Pipe()
-	x := newConn(c.s, nc)
-	x.local = c.local
-	x.overLoopback = c.overLoopback
-	x.login = c.login
-	x.login.mu = new(longlock.Mutex)
-	x.secret = c.secret
-	x.generation = c.generation
-	x.dismissed = time.Now()
-	x.isHeadless = true
-	return x
-}
-
-// keepUnreplicated passes on the input of a session that has ended, if a standby may not have its publishes.
-// Declarations count too, because the connections that rely on them stay open, and so never repeat them.
-func (c *conn) keepUnreplicated() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s := c.s
-	declares := c.leased && min(c.in.declared, c.mark.Stored) > max(c.in.first, c.mark.Replicated)
-	c.mark.Stored = c.in.end // the session has ended in order, so only incomplete messages are not stored
-	if !c.hasUnreplicated() && !declares {
-		c.noteForgotten()
+	_, known := x.all[c]
+	x.all[c] = c.generation
+	if known {
 		return
 	}
-	if s.memory.full() {
-		s.overflow()
-		c.noteForgotten()
-		return
-	}
-	c.keepInput()
-}
-
-// keepForFormerDeployment passes on the remaining publishes of a connection whose deployment seems replaced. That
-// deployment can still return, or promote a standby that does not have them.
-func (c *conn) keepForFormerDeployment() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.hasUnreplicated() && c.ctx.Err() == nil {
-		c.keepInput()
-	}
-}
-
-// keepInput moves the input to a closed connection, which waits for a watch. c.mu is held.
-func (c *conn) keepInput() {
-	x := c.headless()
-	x.hello = c.hello
-	x.ticket = c.ticket
-	x.hello.Recovering = true
-	x.mark = c.mark
-	// Without the connection's memo, a promoted standby would not notice that it has lost the queues of these publishes.
-	x.keepMemos([]exact.Memo{{Data: c.memos[0]}})
-	x.closeFrame = c.closeFrame
-	x.closeSent = c.closeSent
-	x.promised = c.promised
-	x.copiedElsewhere = c.copiedElsewhere
-	x.wantsOk = c.wantsOk
-	x.out.progress = c.out.progress
-	if c.out.writing || c.wantsOk { // a final receipt must return nothing that the application has got
-		x.out.written = c.mark.Received
-	}
-	x.channels = c.channels
-	x.outage = time.Now()
-	x.in = c.in
-	x.in.large = nil
-	c.in.chunks = nil
-	c.in.published = 0
-	x.results = c.results
-	c.results.counted = false
-	c.s.memory.input.Add(closedBytes)
-	c.s.keepClosed(x)
-}
-
-func (s *Sidecar) keepClosed(c *conn) {
-	s.closed.mu.Lock()
-	defer s.closed.mu.Unlock()
-	s.closed.all[c] = c.generation
+	s.shared.Input.Add(closedBytes)
 	vhost := c.login.vhost
-	list, watched := s.closed.byVhost[vhost]
-	s.closed.byVhost[vhost] = append(list, c)
+	list, watched := x.byVhost[vhost]
+	x.byVhost[vhost] = append(list, &closedConn{conn: c, as: c.login})
 	if !watched {
 		s.serving.Go(func() {
 			defer panics.Recover(s.o.Logger, panics.Connection, nil)
-			s.watchClosed(vhost)
+			(&watch{s: s, vhost: vhost}).run()
 		})
 	}
 }
 
-// watchClosed frees a vhost's closed connections, in their order, until none is left.
-func (s *Sidecar) watchClosed(vhost string) {
-	var batch []*conn
+// watch frees the closed connections of a vhost, in their order.
+type watch struct {
+	s     *Sidecar
+	vhost string
+	batch []*closedConn
+
+	refused *login // the last one
+}
+
+// run returns when no closed connection is left.
+func (w *watch) run() {
 	for {
-		task.Sleep(s.ctx, watchDelay)
-		if batch = s.takeClosed(vhost, batch); len(batch) == 0 {
+		task.Sleep(w.s.ctx, watchDelay)
+		if !w.take() {
 			return
 		}
-		now, replicated := s.watchAny(vhost, batch)
-		batch = slices.DeleteFunc(batch, func(c *conn) bool { return c.endClosed(now, replicated) })
+		now, answered := w.askAny()
+		w.batch = slices.DeleteFunc(w.batch, func(c *closedConn) bool {
+			w.decide(c, now, answered)
+			return w.removeUnlessKept(c.conn)
+		})
 	}
 }
 
-// watchAny is watch with the newest login that is not refused, as after a change of its password. Without an answer,
-// it returns the generation that the open connections have seen.
-func (s *Sidecar) watchAny(vhost string, batch []*conn) (_ generation, answered bool) {
-	for _, c := range slices.Backward(batch) {
-		if !c.watchRefused.IsZero() && !(c.watchAtLimit && overdue(c.watchRefused, limitPause)) {
-			continue
-		}
-		now, err := c.watch()
-		refusal := final(err)
-		if refusal == nil {
-			return now, true
-		}
-		if refusal.ReplyCode != wire.ReplyAccessRefused && refusal.ReplyCode != wire.ReplyNotAllowed {
-			break // the watch's own session has ended
-		}
-		s.report.warn("cannot find out whether the standby has the publishes of closed connections", refusal.Error(), "vhost", vhost)
-		for _, other := range batch { // more logins could lock the account
-			if (other.watchRefused.IsZero() || other.watchAtLimit) && other.loginKey(nil) == c.loginKey(nil) {
-				other.watchRefused = time.Now()
-				other.watchAtLimit = refusal.namesConnectionLimit()
-			}
-		}
+// take adds the newly closed connections to the batch. If that is empty, it reports false, and the watch must end.
+func (w *watch) take() bool {
+	x := &w.s.closed
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	w.batch = append(w.batch, x.byVhost[w.vhost]...)
+	x.byVhost[w.vhost] = nil
+	if len(w.batch) == 0 {
+		delete(x.byVhost, w.vhost)
 	}
-	return s.newestGeneration(vhost), false
+	return len(w.batch) > 0
 }
 
-// endClosed frees a closed connection after a watch, unless it must wait longer.
-func (c *conn) endClosed(now generation, replicated bool) (ended bool) {
-	s := c.s
-	switch {
-	case s.ctx.Err() != nil:
-	case now.follows(c.generation):
-		c.resendClosed()
-	case !sameDeployment(now.deployment, c.generation.deployment): // its answer says nothing about this connection's standby
-		if !overdue(c.outage, keptSession) && !s.memory.full() {
-			return false
-		}
-		s.report.warn("no longer keeps publishes for the former deployment", "its standby may not have them", "vhost", c.login.vhost)
-	case replicated && c.mark.Stored < c.in.end && !c.copiedElsewhere: // the former deployment has returned
-		c.resendClosed()
-	case replicated:
-		c.mark.Replicated = c.in.end
-	case !c.watchRefused.IsZero() && s.memory.full():
-		s.overflow()
-	case c.watchAtLimit || !overdue(c.watchRefused, unwatchedWait):
+func (w *watch) removeUnlessKept(c *conn) (removed bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.session.Phase() == state.Kept {
 		return false
 	}
-	if !now.follows(c.generation) {
-		c.noteForgotten()
-	}
-	c.abort()
-	s.closed.remove(c)
-	s.memory.input.Add(-closedBytes)
+	x := &w.s.closed
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	delete(x.all, c)
+	w.s.shared.Input.Add(-closedBytes)
 	return true
 }
 
-// takeClosed appends a vhost's newly closed connections to batch. If the result is empty, the caller must end.
-func (s *Sidecar) takeClosed(vhost string, batch []*conn) []*conn {
-	s.closed.mu.Lock()
-	defer s.closed.mu.Unlock()
-	batch = append(batch, s.closed.byVhost[vhost]...)
-	s.closed.byVhost[vhost] = nil
-	if len(batch) == 0 {
-		delete(s.closed.byVhost, vhost)
+// askAny is ask with the newest login that is not refused, as after a change of its password. Without an answer,
+// it returns the generation that the open connections have seen.
+func (w *watch) askAny() (_ generation, answered bool) {
+	for _, c := range slices.Backward(w.batch) {
+		if !c.refused.IsZero() && !c.atLimit {
+			if next := w.s.logins.successor(c.as); next != nil && next != w.refused {
+				c.as, c.refused = next, time.Time{}
+			}
+		}
+		if !c.refused.IsZero() && !(c.atLimit && overdue(c.refused, limitPause)) {
+			continue
+		}
+		now, err := w.ask(c)
+		if errors.Is(err, state.ErrClosed) {
+			return now, true
+		}
+		refusal := frames.Final(err)
+		if refusal == nil || (refusal.ReplyCode != wire.ReplyAccessRefused && refusal.ReplyCode != wire.ReplyNotAllowed) {
+			break // the watch's own session has ended
+		}
+		w.s.report.warn("cannot find out whether the standby has the publishes of closed connections", refusal.Error(), "vhost", w.vhost)
+		w.refused = c.as
+		for _, other := range w.batch { // more logins could lock the account
+			if (other.refused.IsZero() || other.atLimit) && other.as.key(nil) == c.as.key(nil) {
+				other.refused = time.Now()
+				other.atLimit = namesConnectionLimit(refusal)
+			}
+		}
 	}
-	return batch
+	return w.s.newestGeneration(w.vhost), false
 }
 
-// watch returns the vhost's generation, once its standbys have all earlier input or that generation is not c's.
-func (c *conn) watch() (generation, error) {
-	w := c.ownConnection("sidecar: waiting for the standby")
-	defer w.abort()
-	w.watched = &c.generation
-	w.generation.deployment = c.generation.deployment
-	w.addMethod(0, &wire.AccessRequest{})
-	o, err := w.openOwn()
-	if o != nil {
-		err = w.carryHeadless(o)
+// ask returns the vhost's generation and state.ErrClosed, once its standbys have all earlier input or that generation
+// is not c's.
+func (w *watch) ask(c *closedConn) (generation, error) {
+	own := c.ownConn(c.as, "sidecar: waiting for the standby", false)
+	defer own.abort()
+	own.generation.deployment = c.generation.deployment
+	own.pass(&state.Received{Bytes: wire.AppendMethod(nil, 0, &wire.AccessRequest{})})
+	o, err := own.openOwn()
+	if o == nil {
+		if err == nil { // the vhost has no exact sessions any more, so no standby could resume them
+			err = state.ErrClosed
+		}
+		return own.generation, err
 	}
-	return w.generation, err
+	watched := c.generation
+	err = own.run(o, func() {
+		own.spawn(func() {
+			own.await(func(x state.Status) bool {
+				changed := own.generation.follows(watched) || !own.generation.sameVhost(watched)
+				return changed || x.Replicated > 0 || x.Phase >= state.Orphaned
+			})
+			own.pass(state.Close{Reason: "the watch is over"})
+		})
+	})
+	return own.generation, err
 }
 
-// endWatch closes a watch connection that has its answer. c.mu is held.
-func (c *conn) endWatch() {
-	if c.watched == nil {
-		return
-	}
-	if c.mark.Replicated > 0 || c.generation.follows(*c.watched) || !c.generation.sameVhost(*c.watched) {
-		c.endInput(closeWith(wire.ReplyReplySuccess, "the watch is over").frame())
+// decide ends a closed connection after a question, unless it must wait longer. A refused login ends none, because a
+// promotion may have lost its publishes.
+func (w *watch) decide(c *closedConn, now generation, replicated bool) {
+	s := w.s
+	c.mu.Lock()
+	status, unstored := c.session.Status(), c.session.Unstored()
+	c.mu.Unlock()
+	switch {
+	case s.ctx.Err() != nil:
+		c.abort()
+	case status.Phase != state.Kept:
+	case now.follows(c.generation):
+		w.resend(c.conn)
+	case !sameDeployment(now.deployment, c.generation.deployment): // its answer says nothing about this connection's standby
+		if overdue(status.Outage, state.KeptSession) || s.shared.Full() {
+			s.report.warn("no longer keeps publishes for the former deployment", "its standby may not have them", "vhost", w.vhost)
+			c.pass(state.Watched{})
+		}
+	case replicated && unstored: // the former deployment has returned
+		w.resend(c.conn)
+	case replicated:
+		c.pass(state.Watched{Replicated: true})
+	case !c.refused.IsZero() && s.shared.Full():
+		c.pass(state.Watched{Overflow: true})
 	}
 }
 
-// resendClosed resends the input that a promoted standby does not have. Failures are logged where they occur.
-func (c *conn) resendClosed() {
+// resend resends the input that a promoted standby does not have. Failures are logged where they occur.
+func (w *watch) resend(c *conn) {
+	c.pass(state.Resend{})
 	o, err := c.reconnect(c.ctx, time.Now())
 	if err != nil {
-		if err = c.cannotResume(nil, err); errors.Is(err, errClosed) {
-			c.mark.Replicated = c.in.end // the cluster has the close, and so all earlier input; its workers can stay
-		} else if c.ctx.Err() == nil {
-			c.promised = max(c.promised, c.mark.Stored)
-			c.copiedElsewhere = false
-			c.mark.Stored = c.mark.Replicated // if the rescue fails too, these publishes count as discarded
-			c.passOnInput(err)
-		}
-	} else if errors.Is(c.carryHeadless(o), errClosed) {
-		c.s.report.warn("resent the publishes of closed connections", "the serving cluster did not have them", "vhost", c.login.vhost)
+		c.finish(c.cannotResume(nil, err))
+	} else if errors.Is(c.run(o, nil), state.ErrClosed) {
+		w.s.report.warn("resent the publishes of closed connections", "the serving cluster did not have them", "vhost", w.vhost)
 	}
+}
+
+func overdue(since time.Time, limit time.Duration) bool {
+	return !since.IsZero() && time.Since(since) >= limit
 }

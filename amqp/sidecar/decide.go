@@ -23,6 +23,7 @@ type situation struct {
 
 	refusal    uint16        // the reply code of the right cluster's last refusal; 0 if it has given none
 	refusedFor time.Duration // from its first refusal to that one
+	refusedAgo time.Duration // since the first
 	atLimit    bool          // that refusal names a connection limit
 
 	waited, outageTimeout time.Duration
@@ -41,8 +42,8 @@ const (
 func decide(s situation) verdict {
 	expired := s.waited >= s.outageTimeout
 	if s.opening {
-		// A sidecar's watch may have taken the last connection for a moment.
-		triesAgain := s.atLimit && s.refusedFor < refusalPause
+		// A sidecar's watch may have taken the last connection for a moment. Other connections can take all turns for a second try.
+		triesAgain := s.atLimit && s.refusedFor < refusalPause && s.refusedAgo < 3*refusalPause
 		if (s.refusal != 0 && !triesAgain) || expired {
 			return giveUp
 		}

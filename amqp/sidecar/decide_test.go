@@ -25,6 +25,7 @@ func TestTheFateOfAConnectionWithoutANode(t *testing.T) {
 		"a lasting limit":            {situation{refusal: 530, atLimit: true, refusedFor: timeout}, giveUp, deliverOnly},
 		"a new one at a limit":       {situation{opening: true, refusal: 530, atLimit: true}, keepTrying, keepTrying},
 		"its second refusal":         {situation{opening: true, refusal: 530, atLimit: true, refusedFor: refusalPause}, giveUp, giveUp},
+		"no turn for it":             {situation{opening: true, refusal: 530, atLimit: true, refusedAgo: time.Minute}, giveUp, giveUp},
 		"a passing stranger":         {situation{replaced: true, waited: replacedWait - 1}, keepTrying, keepTrying},
 		"a restore":                  {situation{replaced: true, waited: replacedWait}, giveUp, giveUp},
 		"a stranger during a stall":  {situation{replaced: true, waited: time.Minute, linkOpen: true}, keepTrying, keepTrying},

@@ -10,6 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/amqp/convert"
 	"github.com/understudy-mq/understudy/amqp/internal/exact"
 	"github.com/understudy-mq/understudy/amqp/sasl"
+	"github.com/understudy-mq/understudy/amqp/sidecar/internal/frames"
+	"github.com/understudy-mq/understudy/amqp/sidecar/internal/state"
 	v091 "github.com/understudy-mq/understudy/amqp/v091/wire"
 	v10 "github.com/understudy-mq/understudy/amqp/v10"
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
@@ -25,19 +27,19 @@ const (
 )
 
 // errUnusual ends a dialog that a node's own front end should answer.
-var errUnusual = closeWith(v091.ReplyNotImplemented, "its handshake is malformed or unusual")
+var errUnusual = frames.CloseWith(v091.ReplyNotImplemented, "its handshake is malformed or unusual")
 
 // dialog is the handshake of an AMQP 1.0 application up to its open frame, from which the sidecar makes a login of AMQP
 // 0-9-1. It consumes no input, so that the whole connection can still be forwarded to a node.
 type dialog struct {
-	app      *socket
+	app      *application
 	withSASL bool
 	taken    int    // the bytes of the application that have been parsed
 	openAt   int    // where its open frame begins; 0 until that is read
 	sent     []bool // for each protocol header or frame that the application has got, whether it is a header
 }
 
-func newDialog(app *socket) *dialog {
+func newDialog(app *application) *dialog {
 	return &dialog{app: app, withSASL: bytes.HasPrefix(app.unread(), []byte(v10.HeaderSASL)), taken: len(v10.Header)}
 }
 
@@ -99,10 +101,9 @@ func (d *dialog) askLogin(start []byte) (*v091.ConnectionStartOk, error) {
 	if !d.withSASL {
 		return login, nil
 	}
-	var f frame
 	var offered v091.ConnectionStart
-	_, _ = f.parse(start, uint32(len(start))) // greet has checked it
-	f.decode(&offered)
+	f := frames.First(start) // greet has checked it
+	f.Decode(&offered)
 	names := []amqp10.Symbol{sasl.Plain, sasl.Anonymous}
 	if bytes.Contains(offered.Mechanisms, []byte(sasl.External)) {
 		names = append(names, sasl.External)
@@ -121,7 +122,7 @@ func (d *dialog) askLogin(start []byte) (*v091.ConnectionStartOk, error) {
 }
 
 // askVhost tells the application that it has logged in, and returns its vhost and the request for its tunnel.
-func (d *dialog) askVhost() (vhost string, request *exact.Tunnel, err error) {
+func (d *dialog) askVhost(defaultVhost string) (vhost string, request *exact.Tunnel, err error) {
 	if d.withSASL {
 		if err := d.send("", &wire.Outcome{Result: loginGood}); err != nil {
 			return "", nil, err
@@ -145,7 +146,7 @@ func (d *dialog) askVhost() (vhost string, request *exact.Tunnel, err error) {
 	}
 	vhost, named := strings.CutPrefix(x.Hostname, "vhost:")
 	if !named {
-		vhost = "/"
+		vhost = defaultVhost
 	}
 	idle := x.IdleTimeOut.Value
 	if len(vhost) > 255 || x.MaxFrameSize < 512 || (idle > 0 && idle < 1000) { // a node refuses these before it attaches a session
@@ -158,23 +159,14 @@ func (d *dialog) askVhost() (vhost string, request *exact.Tunnel, err error) {
 	}, nil
 }
 
-// isWaiting reports whether the application is still connected.
-func (d *dialog) isWaiting() bool {
-	if len(d.app.unread()) > 2*handshakeFrameBytes {
-		return true
-	}
-	err := d.app.fill(time.Millisecond)
-	return err == nil || isTimeout(err)
-}
-
 // refuseLogin tells the application why it has not logged in.
-func (d *dialog) refuseLogin(why *closure) {
+func (d *dialog) refuseLogin(why *frames.Closure) {
 	outcome := &wire.Outcome{Result: loginRefused}
 	if why.ReplyCode == v091.ReplyConnectionForced {
 		outcome.Result = loginUncertain
 	}
 	if len(d.sent) == 2 && d.send("", outcome) == nil {
-		_ = d.app.fill(closeTimeout) // closing the socket first could reset it
+		_ = d.app.fill(state.CloseTimeout) // closing the socket first could reset it
 	}
 }
 

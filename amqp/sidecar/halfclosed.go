@@ -1,9 +1,12 @@
 package sidecar
 
 import (
-	"fmt"
+	"encoding/binary"
+	"encoding/hex"
 	"net"
+	"net/netip"
 	"os"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -20,11 +23,14 @@ const (
 	socketTableAge = 100 * time.Millisecond
 )
 
+// ends is how the kernel identifies a socket. Other sockets can have the same two ports, such as a link to a lost node.
+type ends struct{ local, remote netip.AddrPort }
+
 // closedSockets has the host's sockets in the state finWait1.
 type closedSockets struct {
-	mu    sync.Mutex
-	read  time.Time
-	ports map[string]bool // the local and the remote port, in hexadecimal
+	mu   sync.Mutex
+	read time.Time
+	all  map[ends]bool
 }
 
 // hasPeerOf reports whether the other end of a loopback connection is among them.
@@ -36,33 +42,38 @@ func (x *closedSockets) hasPeerOf(nc net.Conn) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if time.Since(x.read) >= socketTableAge {
-		x.ports = map[string]bool{}
+		x.all = map[ends]bool{}
 		x.readTable("/proc/net/tcp")
 		x.readTable("/proc/net/tcp6")
 		x.read = time.Now()
 	}
-	return x.ports[fmt.Sprintf("%04X%04X", tcp.RemoteAddr().(*net.TCPAddr).Port, tcp.LocalAddr().(*net.TCPAddr).Port)]
+	return x.all[ends{endOf(tcp.RemoteAddr()), endOf(tcp.LocalAddr())}]
+}
+
+func endOf(a net.Addr) netip.AddrPort {
+	end := a.(*net.TCPAddr).AddrPort()
+	return netip.AddrPortFrom(end.Addr().Unmap(), end.Port())
 }
 
 func (x *closedSockets) readTable(path string) {
 	table, _ := os.ReadFile(path) // other systems have none
 	for line := range strings.Lines(string(table)) {
 		if fields := strings.Fields(line); len(fields) > 3 && fields[3] == finWait1 {
-			_, local, _ := strings.Cut(fields[1], ":")
-			_, remote, _ := strings.Cut(fields[2], ":")
-			x.ports[local+remote] = true
+			x.all[ends{parseEnd(fields[1]), parseEnd(fields[2])}] = true
 		}
 	}
 }
 
-// spareUnreadInput ends the writes to an application that has closed its socket during an outage.
-func (c *conn) spareUnreadInput() {
-	c.mu.Lock()
-	unread := c.local && c.in.full && !c.outage.IsZero() && !c.isGone()
-	c.mu.Unlock()
-	if unread && c.s.closedSockets.hasPeerOf(c.app.Conn) {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.out.failed = time.Now()
+// parseEnd reads a table's address, which consists of 32-bit words in the host's byte order, and its port. A malformed
+// one matches no socket.
+func parseEnd(text string) netip.AddrPort {
+	host, port, _ := strings.Cut(text, ":")
+	words, _ := hex.DecodeString(host)
+	var octets []byte
+	for ; len(words) >= 4; words = words[4:] {
+		octets = binary.NativeEndian.AppendUint32(octets, binary.BigEndian.Uint32(words))
 	}
+	address, _ := netip.AddrFromSlice(octets)
+	number, _ := strconv.ParseUint(port, 16, 16)
+	return netip.AddrPortFrom(address.Unmap(), uint16(number))
 }

@@ -5,12 +5,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/internal/exact"
+	"github.com/understudy-mq/understudy/amqp/sidecar/internal/frames"
+	"github.com/understudy-mq/understudy/amqp/sidecar/internal/state"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 )
 
@@ -24,39 +23,10 @@ const (
 // errApplicationGone ends a connection whose application needs no further frame.
 var errApplicationGone = errors.New("the application has disconnected")
 
-// closure is a connection.close, as an error.
-type closure struct {
-	wire.ConnectionClose
-	resumable bool
-	rescues   bool // the session is gone, but a new one can deliver its publishes
-}
-
-func (e *closure) Error() string { return e.ReplyText }
-
-// closeWith returns a close of the sidecar's own.
-func closeWith(code uint16, format string, arguments ...any) *closure {
-	text := wire.ReplyName(code) + " - sidecar: " + fmt.Sprintf(format, arguments...)
-	if len(text) > 255 {
-		text = strings.ToValidUTF8(text[:252], "") + "..."
-	}
-	return &closure{ConnectionClose: wire.ConnectionClose{ReplyCode: code, ReplyText: text}}
-}
-
-func (e *closure) frame() []byte { return wire.AppendMethod(nil, 0, &e.ConnectionClose) }
-
-func closeOk() []byte { return wire.AppendMethod(nil, 0, &wire.ConnectionCloseOk{}) }
-
-// final returns the close with which err ends the application's connection, or nil.
-func final(err error) *closure {
-	if e, ok := errors.AsType[*closure](err); ok && !e.resumable {
-		return e
-	}
-	return nil
-}
-
-// opening is the result of a handshake.
+// opening is a handshake with a node, and then its result.
 type opening struct {
 	*link
+	c           *conn // nil for a forwarder
 	tuneOk      []byte
 	last        []byte         // the node's last frame, which the application has not got
 	resumed     *exact.Resumed // nil for an unprotected connection
@@ -69,11 +39,12 @@ func (o *opening) generation() generation {
 
 // handshake opens the connection at a node, or resumes it there. ctx can end it only before the hello.
 func (c *conn) handshake(ctx context.Context, n *node) (*opening, error) {
-	l, err := c.s.connect(ctx, n, c.local, c.s.nodes.timeout(n))
+	l, err := c.s.connect(ctx, n, c.login.local, c.s.nodes.timeout(n))
 	if err != nil {
 		return nil, err
 	}
-	o := &opening{link: l}
+	status := c.status()
+	o := &opening{link: l, c: c}
 	err = l.greet()
 	if err == nil && !c.s.nodes.greeted(l, c.wish()) {
 		err = errOutdated // a stranger gets no password, and its refusal would mean nothing
@@ -85,11 +56,11 @@ func (c *conn) handshake(ctx context.Context, n *node) (*opening, error) {
 		err = errUnavailable
 	}
 	if err == nil {
-		err = c.logIn(o)
+		err = o.logIn(status)
 	}
 	if err == nil && o.unprotected == "" {
 		l.bind(c.ctx)
-		if err = c.open(o); isTimeout(err) && c.hello.Resumes {
+		if err = o.open(status); isTimeout(err) && status.Resumes {
 			c.keepUnanswered(l)
 			return nil, err
 		}
@@ -97,12 +68,12 @@ func (c *conn) handshake(ctx context.Context, n *node) (*opening, error) {
 	if err == nil {
 		return o, nil
 	}
-	_, refused := errors.AsType[*closure](err)
+	_, refused := errors.AsType[*frames.Closure](err)
 	if refused {
-		_ = l.put(closeOk()) // the node may have closed the socket
+		_ = l.put(frames.CloseOk()) // the node may have closed the socket
 	}
 	l.close()
-	if l.unavailable && !errors.Is(err, errApplicationGone) && (final(err) == nil || !c.isOpening()) {
+	if l.unavailable && !errors.Is(err, errApplicationGone) && (frames.Final(err) == nil || !status.Opens) {
 		return nil, errUnavailable // a standby may not know the user yet
 	}
 	return nil, err
@@ -119,39 +90,41 @@ func (c *conn) keepUnanswered(l *link) {
 
 // logIn performs the handshake up to connection.tune. It asks the application for the frames that it has not
 // sent yet.
-func (c *conn) logIn(o *opening) error {
-	missingTunnel := !o.tunnels && c.login.needsTunnel()
-	if missingTunnel && c.isOpening() {
-		o.unprotected = "the node's version cannot protect AMQP 1.0"
+func (o *opening) logIn(status state.Status) error {
+	x := o.c.login
+	if x.unfinalized {
+		o.incapable = "the cluster offers only version 1 of the exact resume: finalize its upgrade"
+	}
+	missingTunnel := o.incapable != "" && x.needsTunnel()
+	if missingTunnel && status.Opens {
+		o.unprotected = o.incapable
 		return nil
 	}
-	if missingTunnel || (c.hello.Resumes && !o.capable) {
-		return &closure{ConnectionClose: wire.ConnectionClose{ReplyText: "its version cannot resume a connection"}, resumable: true}
+	if missingTunnel || (status.Resumes && o.incapable != "") {
+		return &frames.Closure{ConnectionClose: wire.ConnectionClose{ReplyText: o.incapable}, Resumable: true}
 	}
-	if err := c.askLogin(o.greeting.start); err != nil {
+	if err := x.askLogin(o.greeting.start); err != nil {
 		return err
 	}
-	c.mu.Lock()
-	secret := c.secret
-	c.mu.Unlock()
-	startOk := c.login.startOkWith(secret)
-	if c.ticket != "" && o.version >= exact.Version {
-		startOk = withProperty(startOk, exact.PropertyTicket, c.ticket)
+	secret := x.secret.Load()
+	startOk := x.startOkWith(secret)
+	if x.ticket != "" {
+		startOk = withProperty(startOk, exact.PropertyTicket, x.ticket)
 	}
 	if err := o.put(startOk); err != nil {
 		return err
 	}
-	f, err := c.awaitLogin(o.link)
-	refusal := new(closure)
+	f, err := o.awaitLogin()
+	refusal := new(frames.Closure)
 	switch {
 	case err != nil:
 		return err
-	case f.decode(&refusal.ConnectionClose):
-		return c.loginRefused(o.link, refusal, secret)
-	case f.decode(&o.limits):
-		return c.tune(o)
-	case !c.login.isComplete() && f.method() == wire.IDConnectionSecure:
-		o.last = bytes.Clone(f.raw)
+	case f.Decode(&refusal.ConnectionClose):
+		return o.loginRefused(refusal, secret, status.Resumes)
+	case f.Decode(&o.limits):
+		return o.tune()
+	case !x.isComplete() && f.Method() == wire.IDConnectionSecure:
+		o.last = bytes.Clone(f.Raw)
 		o.unprotected = "its login has a challenge"
 		return nil
 	}
@@ -160,13 +133,13 @@ func (c *conn) logIn(o *opening) error {
 
 // awaitLogin returns a node's answer to a login. A node is silent while it asks an identity provider, so only a
 // probe shows whether it is still alive.
-func (c *conn) awaitLogin(l *link) (*frame, error) {
+func (o *opening) awaitLogin() (*frames.Frame, error) {
 	for began := time.Now(); ; {
-		f, err := l.next(time.Second)
-		if !isTimeout(err) || time.Since(began) >= handshakeTimeout+l.timeout {
+		f, err := o.nextFrame(time.Second)
+		if !isTimeout(err) || time.Since(began) >= handshakeTimeout+o.timeout {
 			return f, err
 		}
-		if c.s.nodes.isSilent(l.node) {
+		if o.c.s.nodes.isSilent(o.node) {
 			return nil, errOutdated
 		}
 	}
@@ -175,32 +148,29 @@ func (c *conn) awaitLogin(l *link) (*frame, error) {
 var errUnexpected = errors.New("it sent an unexpected frame in the handshake")
 
 // loginRefused decides whether another try can succeed.
-func (c *conn) loginRefused(l *link, refusal *closure, secret []byte) error {
-	complete := c.login.isComplete()
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (o *opening) loginRefused(refusal *frames.Closure, secret *[]byte, resumes bool) error {
+	x := o.c.login
 	switch {
-	case l.unavailable && c.hello.Resumes:
+	case o.unavailable && resumes:
 	case secret != nil: // a node ignores a local user's new secret, so the password may still be the first one
-		refusal.resumable = true
-		if bytes.Equal(secret, c.secret) {
-			c.secret = nil
-		}
-	case c.overLoopback && !isLocal(l.RemoteAddr()): // the user may be guest
-		refusal.resumable = true
-	case c.login.expectsSilence && !complete && refusal.ReplyCode == wire.ReplyAccessRefused:
+		refusal.Resumable = true
+		x.secret.CompareAndSwap(secret, nil)
+	case x.overLoopback && !isLocal(o.RemoteAddr()): // the user may be guest
+		refusal.Resumable = true
+	case x.expectsSilence && !x.isComplete() && refusal.ReplyCode == wire.ReplyAccessRefused:
 		return errApplicationGone
 	}
 	return refusal
 }
 
 // tune makes a node's connection.tune-ok. It has the application's limits, or the node's if those are lower.
-func (c *conn) tune(o *opening) error {
-	asked := c.login.isComplete()
-	if err := c.askVhost(&o.limits); err != nil {
+func (o *opening) tune() error {
+	x := o.c.login
+	asked := x.isComplete()
+	if err := x.askVhost(&o.greeting); err != nil {
 		return err
 	}
-	lower := c.login.tuning
+	lower := x.tuning
 	if asked { // otherwise the node judges the application's own answer
 		lower.ChannelMax = min(lower.ChannelMax, cmp.Or(o.limits.ChannelMax, lower.ChannelMax))
 		lower.FrameMax = min(lower.FrameMax, cmp.Or(o.limits.FrameMax, lower.FrameMax))
@@ -210,47 +180,53 @@ func (c *conn) tune(o *opening) error {
 }
 
 // open performs the handshake from connection.tune-ok on.
-func (c *conn) open(o *opening) error {
-	frames := o.tuneOk
+func (o *opening) open(status state.Status) error {
+	c, request := o.c, o.tuneOk
 	silence := handshakeTimeout
-	if o.capable {
-		if c.isOpening() && !o.unavailable {
-			c.awaitPredecessors()
+	if o.incapable == "" {
+		if status.Opens && !o.unavailable {
+			o.awaitPredecessors()
 		}
 		if c.login.tunnel != nil {
-			frames = exact.Append(frames, c.login.tunnel)
+			request = exact.Append(request, c.login.tunnel)
 		}
-		frames = c.appendHello(frames, o.link)
+		request = o.appendHello(request)
 		silence = o.timeout
 	}
-	err := o.put(append(frames, c.login.open...))
-	refusal := new(closure)
+	err := o.put(append(request, c.login.open...))
+	refusal := new(frames.Closure)
 	for count := 0; err == nil && o.last == nil; count++ {
-		var f *frame
+		var f *frames.Frame
 		const framesExpected = 8
 		if count == framesExpected {
 			return errUnexpected
 		}
-		if f, err = o.next(silence); err == nil {
-			err = c.takeAnswer(o, f, refusal)
+		if f, err = o.nextFrame(silence); err == nil {
+			err = o.takeAnswer(f, refusal)
 		}
 	}
-	if err == nil && o.resumed == nil && c.hello.Resumes {
+	if err == nil && o.resumed == nil && status.Resumes {
 		return errUnexpected
+	}
+	if err == nil && o.resumed != nil && !o.resumed.Leased { // the session has had no input, and the next try asks for none
+		c.login.unfinalized = !status.Resumes
+		_ = o.put(frames.Forced("the session has no lease").Frame()) // otherwise it ends a few seconds later
+		return errOutdated
 	}
 	return err
 }
 
 // awaitPredecessors lets the sessions of applications that have gone end first. A restarted application would
 // otherwise find its exclusive queues locked, or take its named session over before the last input.
-func (c *conn) awaitPredecessors() {
-	ctx, cancel := context.WithTimeout(c.ctx, predecessorWait)
+func (o *opening) awaitPredecessors() {
+	ctx, cancel := context.WithTimeout(o.c.ctx, predecessorWait)
 	defer cancel()
-	await(ctx, func() bool { return c.s.parting.Load() == 0 })
+	await(ctx, func() bool { return o.c.s.shared.Parting.Load() == 0 })
 }
 
 // takeAnswer handles one of the frames that answer connection.open.
-func (c *conn) takeAnswer(o *opening, f *frame, refusal *closure) error {
+func (o *opening) takeAnswer(f *frames.Frame, refusal *frames.Closure) error {
+	c := o.c
 	var hosts exact.Hosts
 	var resumed exact.Resumed
 	var opened exact.Opened
@@ -260,18 +236,19 @@ func (c *conn) takeAnswer(o *opening, f *frame, refusal *closure) error {
 		c.s.nodes.learn(o.link, hosts.Addresses)
 	case exact.Decode(&f.Frame, &resumed):
 		o.resumed = &resumed
+		c.s.nodes.keepPass(o.link, resumed.Pass)
 	case exact.Decode(&f.Frame, &opened):
 		c.opened.Store(&opened)
 	case exact.Decode(&f.Frame, &unprotected):
 		o.unprotected = unprotected.Reason
 	case exact.KindOf(&f.Frame) == exact.KindRetry:
-		refusal.resumable = true
-	case f.decode(&refusal.ConnectionClose):
-		refusal.resumable = refusal.resumable || (!o.capable && refusal.ReplyCode == wire.ReplyConnectionForced)
+		refusal.Resumable = true
+	case f.Decode(&refusal.ConnectionClose):
+		refusal.Resumable = refusal.Resumable || (o.incapable != "" && refusal.ReplyCode == wire.ReplyConnectionForced)
 		return refusal
-	case f.method() == wire.IDConnectionOpenOk:
-		o.last = bytes.Clone(f.raw)
-		o.unprotected = cmp.Or(o.unprotected, "the broker has no exact resume for it")
+	case f.Method() == wire.IDConnectionOpenOk:
+		o.last = bytes.Clone(f.Raw)
+		o.unprotected = cmp.Or(o.unprotected, o.incapable)
 	default:
 		return errUnexpected
 	}
@@ -279,39 +256,12 @@ func (c *conn) takeAnswer(o *opening, f *frame, refusal *closure) error {
 }
 
 // appendHello appends the request to create or resume the session.
-func (c *conn) appendHello(frames []byte, l *link) []byte {
+func (o *opening) appendHello(request []byte) []byte {
+	c := o.c
 	newest := c.s.newestGeneration(c.login.vhost)
-	if !sameDeployment(newest.deployment, l.deployment) { // a restored vhost keeps its id, but not its generation
+	if !sameDeployment(newest.deployment, o.deployment) { // a restored vhost keeps its id, but not its generation
 		newest = generation{}
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	h := &c.hello
-	h.Attempt++
-	h.Generation = c.generation.number
-	h.Received = c.mark.Received
-	h.Stored = c.mark.Stored
-	h.Answered = c.mark.Answered
-	h.VhostID = newest.vhostID
-	h.NewestGeneration = newest.number
-	h.HasAllInput = c.in.first == 0
-	h.End = c.in.end
-	h.Sent = max(h.Sent, h.Applied)
-	if c.link != nil {
-		h.Sent = max(h.Sent, c.link.sent)
-	}
-	h.Incomplete = c.mayMissResults()
-	c.results.held = c.results.held || (h.Incomplete && c.takesJobs())
-	h.Gone = !c.listens()
-	h.Unwritten = c.out.dropped || c.out.bytes > 0 || c.hasUnreplicated()
-	frames = exact.Append(frames, h)
-	if l.version >= exact.Version {
-		frames = c.channels.appendRequests(frames, &c.in)
-	}
-	for key, data := range c.memos {
-		for piece := range slices.Chunk(data, wire.FrameMaxMin/2) {
-			frames = exact.Append(frames, &exact.Memo{Key: key, Data: piece})
-		}
-	}
-	return frames
+	hello := c.pass(state.Greeting{VhostID: newest.vhostID, Generation: newest.number}).Frames[0]
+	return c.memos.appendTo(append(request, hello...))
 }

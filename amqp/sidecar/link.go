@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/internal/exact"
+	"github.com/understudy-mq/understudy/amqp/sidecar/internal/state"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	"github.com/understudy-mq/understudy/core/message"
 )
@@ -20,8 +21,6 @@ const (
 	silenceTimeout = 3 * time.Second
 	// handshakeTimeout limits each step of a handshake. A login may wait for an identity provider.
 	handshakeTimeout = 15 * time.Second
-	// closeTimeout is the time that a peer has to complete a close.
-	closeTimeout = 10 * time.Second
 
 	handshakeFrameBytes = 128 << 10
 )
@@ -48,9 +47,7 @@ type link struct {
 	greeting
 	deployment  string
 	site        string
-	version     int32 // of the exact resume
-	capable     bool  // the node has the exact resume
-	tunnels     bool  // it has tunnels
+	incapable   string // why the node cannot have the session, or ""
 	unavailable bool
 	slow        bool // the node asks for other nodes to be preferred
 
@@ -58,16 +55,14 @@ type link struct {
 	pacing
 
 	// conn.mu guards these.
-	sent       uint64 // the offset of the input up to which writes have begun
-	backlog    uint64 // the end of the input when the link was adopted
-	creditFrom time.Time
-	receipt    exact.Receipt
-	receipted  bool // a receipt has been sent
-	beat       bool // a heartbeat is due
-	sending    bool
-	closeSent  bool
-	lastWrite  time.Time
-	broken     error
+	sending          bool // a goroutine writes to the node
+	beat             bool // a heartbeat is due
+	next             state.Sending
+	lastWrite        time.Time
+	broken           error
+	waitsSince       time.Time          // for the memory of a large delivery
+	wanted, borrowed int64              // of that memory
+	stopWaiting      context.CancelFunc // nil unless the link waits for that
 }
 
 // connect dials a node, for an application on this host or on another. The link is closed when ctx ends.
@@ -135,24 +130,28 @@ func (l *link) greet() error {
 	if err := l.put([]byte(header091)); err != nil {
 		return err
 	}
-	f, err := l.next(l.timeout)
+	f, err := l.nextFrame(l.timeout)
 	var start wire.ConnectionStart
-	if _, malformed := errors.AsType[*wire.FrameError](err); malformed || (err == nil && !f.decode(&start)) {
+	if _, malformed := errors.AsType[*wire.FrameError](err); malformed || (err == nil && !f.Decode(&start)) {
 		return errors.New("the server does not speak AMQP 0-9-1: check the port, and whether it needs amqps://")
 	}
 	if err != nil {
 		return err
 	}
-	l.greeting.start = bytes.Clone(f.raw)
+	l.greeting.start = bytes.Clone(f.Raw)
 	properties, _ := message.ParseTable(start.ServerProperties) // a malformed table announces nothing
-	version, capable := properties.Get(exact.PropertyVersion)
-	l.capable = capable
-	l.version, _ = version.(int32)
+	announced, ok := properties.Get(exact.PropertyVersion)
+	if version, _ := announced.(int32); !ok {
+		l.incapable = "the broker has no exact resume for it"
+	} else if version < exact.Version {
+		l.incapable = "the node has only version 1 of the exact resume: upgrade the cluster to 0.7.0 or later"
+	}
 	deployment, _ := properties.Get(exact.PropertyDeployment)
 	l.deployment, _ = deployment.(string)
+	vhost, _ := properties.Get(exact.PropertyDefaultVhost)
+	l.defaultVhost, _ = vhost.(string)
 	site, _ := properties.Get(exact.PropertySite)
 	l.site, _ = site.(string)
-	_, l.tunnels = properties.Get(exact.PropertyTunnel)
 	_, l.slow = properties.Get(exact.PropertySlow)
 	_, l.unavailable = properties.Get(exact.PropertyUnavailable)
 	if _, ours := properties.Get("understudy"); !ours && !l.node.configured {

@@ -46,7 +46,8 @@ func (c *conn) move(l *link, address string) *opening {
 	l.triedMove = true
 	ctx, cancel := context.WithTimeout(c.ctx, moveTimeout)
 	defer cancel()
-	o, _ := c.tryNode(ctx, &search{try: c.handshake}, target) // it records the errors that concern other connections
+	x := search{s: c.s, seeker: c, try: c.handshake}
+	o, _ := x.tryNode(ctx, target) // it records the errors that concern other connections
 	if o == nil {
 		c.endHold()
 	}

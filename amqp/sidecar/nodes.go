@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/dialer"
@@ -84,8 +83,7 @@ type nodes struct {
 	configuredHost string
 	resolver       *dialer.Dialer // nil if Options.DialContext resolves names
 	tasks          sync.WaitGroup
-	reached        atomic.Pointer[string] // nil while the sidecar cannot tell
-	id             uint64                 // exact.Reach.Client
+	id             uint64 // exact.Reach.Client
 
 	mu          sync.Mutex
 	closed      bool
@@ -94,6 +92,7 @@ type nodes struct {
 	keepsUp     bool
 	settled     bool      // the first probes have had their time
 	outageSince time.Time // zero while a node serves
+	pass        string    // exact.Reach.Pass
 	deployments
 }
 

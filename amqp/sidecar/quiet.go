@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/understudy-mq/understudy/amqp/sidecar/internal/state"
 )
 
 // A node sends each link a frame every second, which is expensive for thousands of idle ones. So an idle link becomes
@@ -115,11 +117,12 @@ func (x *processes) mayAsk(p *process) bool {
 }
 
 // tickPace makes an idle link quiet. c.mu is held.
-func (c *conn) tickPace(l *link) {
+func (l *link) tickPace(c *conn) {
 	l.idleTicks++
-	pace := min(cmp.Or(c.heartbeat()/2, longestPace), longestPace).Truncate(time.Second)
+	pace := min(cmp.Or(c.session.Peer().Heartbeat/2, longestPace), longestPace).Truncate(time.Second)
 	// The marks that report stored or replicated input may come only with heartbeats.
-	settled := c.mark.Replicated == c.in.end && c.closeFrame == nil && c.listens() && !c.isHeadless
+	x := c.session.Status()
+	settled := x.Replicated == x.End && x.Input != state.Closed && x.Application == state.Listening
 	if l.process != nil && l.pace == 0 && l.idleTicks >= quietTicks && settled && pace >= shortestPace {
 		c.s.processes.quieten(l, pace)
 	}
@@ -128,8 +131,8 @@ func (c *conn) tickPace(l *link) {
 	}
 }
 
-// awaitNode reads a link once. It returns a timeout if the link is to be suspected.
-func (c *conn) awaitNode(l *link) error {
+// await reads the link once. It returns a timeout if the link is to be suspected.
+func (l *link) await(c *conn) error {
 	since := time.Now()
 	for timeout := askAfter; ; {
 		err := l.fill(timeout)
@@ -139,14 +142,14 @@ func (c *conn) awaitNode(l *link) error {
 		if !isTimeout(err) {
 			return err
 		}
-		if timeout = c.remainingTimeout(l, since); timeout <= 0 {
+		if timeout = l.remainingTimeout(c, since); timeout <= 0 {
 			return err
 		}
 	}
 }
 
 // remainingTimeout returns the time until a link is suspected, or is to be checked again. It has been silent since a time.
-func (c *conn) remainingTimeout(l *link, since time.Time) time.Duration {
+func (l *link) remainingTimeout(c *conn, since time.Time) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// The link's own silence counts too, because its path may be the only one that is broken.

@@ -25,10 +25,10 @@ func (x *nodes) reviewReach() {
 	}
 	balanced := x.s.o.NoDiscovery && allAnswer // a balancer leads to a standby only after its promotion
 	if len(sites) == 0 && (balanced || !x.settled) {
-		x.reached.Store(nil)
+		x.s.shared.Reached.Store(nil)
 		return
 	}
-	x.reached.Store(new(reach.Report(sites)))
+	x.s.shared.Reached.Store(new(reach.Report(sites)))
 }
 
 // tookConnection reports whether an address has closed a connection after accepting it, as a load balancer without an
@@ -37,20 +37,29 @@ func tookConnection(problem error) bool {
 	return errors.Is(problem, io.EOF) || errors.Is(problem, syscall.ECONNRESET) || errors.Is(problem, syscall.EPIPE)
 }
 
+// keepPass stores the pass of a login, unless new connections go to another deployment than the link's.
+func (x *nodes) keepPass(l *link, pass string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if pass != "" && (x.known == "" || l.deployment == x.target()) {
+		x.pass = pass
+	}
+}
+
 // sendReach sends the report to a node that has just greeted a probe. An earlier report than that of the first
 // probes would show a healthy sidecar as cut off.
 func (x *nodes) sendReach(l *link) {
 	x.mu.Lock()
-	known, settled := x.known, x.settled
+	known, settled, pass := x.known, x.settled, x.pass
 	x.mu.Unlock()
 	if known != "" && l.deployment == known && settled {
-		_ = l.put(exact.Append(nil, &exact.Reach{Client: x.id, Reached: x.reachReport()})) // the next probe repeats it
+		_ = l.put(exact.Append(nil, &exact.Reach{Client: x.id, Reached: x.reachReport(), Pass: pass})) // the next probe repeats it
 	}
 }
 
-// reachReport returns the value of exact.ReceiptV2.Reached.
+// reachReport returns the value of exact.Receipt.Reached.
 func (x *nodes) reachReport() string {
-	if report := x.reached.Load(); report != nil {
+	if report := x.s.shared.Reached.Load(); report != nil {
 		return *report
 	}
 	return ""

@@ -3,8 +3,9 @@ package sidecar
 import (
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
+
+	"github.com/understudy-mq/understudy/amqp/sidecar/internal/state"
 )
 
 // warningPause is the time for which an identical warning is not repeated.
@@ -34,17 +35,36 @@ func (s *Sidecar) Stats() Stats {
 	s.report.mu.Lock()
 	defer s.report.mu.Unlock()
 	stats := s.report.stats
-	if s.memory != nil { // the zero Sidecar has none
-		stats.BufferedBytes = s.memory.used()
-	}
-	stats.Overflows = s.report.overflows.Load()
+	stats.BufferedBytes = s.shared.Used()
 	return stats
+}
+
+// reportOn counts and logs what a connection's session has reported. c.mu is held.
+func (s *Sidecar) reportOn(c *conn, r state.Report) {
+	vhost := c.login.vhost
+	switch r.Kind {
+	case state.Discarded:
+		s.report.discard(r.Count, r.Reason, vhost)
+	case state.Lost:
+		s.report.lose(r.Reason, vhost)
+	case state.BadInput:
+		s.report.badInput(r.Reason, c.app)
+	case state.Overflow:
+		s.report.overflow()
+	case state.AtRisk:
+		s.unreplicated.Add(r.Count)
+	case state.Unread:
+		s.report.warn("an application's last publishes may be lost", "its socket was closed while the sidecar had no room for them")
+	case state.RefusedResend:
+		s.report.warn("a node has refused a resent request", r.Reason, "vhost", vhost)
+	case state.Continued:
+		s.report.resumed()
+	}
 }
 
 // report counts and logs.
 type report struct {
-	log       *slog.Logger
-	overflows atomic.Uint64
+	log *slog.Logger
 
 	mu     sync.Mutex
 	stats  Stats
@@ -87,16 +107,20 @@ func (r *report) warn(message, reason string, attributes ...any) {
 
 // overflow reports that input is dropped which a standby may not have.
 func (r *report) overflow() {
-	r.overflows.Add(1)
+	r.count(func(s *Stats) { s.Overflows++ })
 	r.warn("a promotion of the standby could now lose confirmed messages", "the standby is further behind than the memory limit allows")
 }
 
 // discard reports publishes that the sidecar gives up. It logs every call, so that the numbers add up.
 func (r *report) discard(publishes uint64, reason, vhost string) {
-	if publishes > 0 {
-		r.count(func(s *Stats) { s.Discarded += publishes })
-		r.log.Error("discarded publishes", "publishes", publishes, "vhost", vhost, "reason", reason)
-	}
+	r.count(func(s *Stats) { s.Discarded += publishes })
+	r.log.Error("discarded publishes", "publishes", publishes, "vhost", vhost, "reason", reason)
+}
+
+// badInput reports an error of an application.
+func (r *report) badInput(problem string, a *application) {
+	r.count(func(s *Stats) { s.Refused++ })
+	r.warn("closing a connection after an error of its application", problem, "application", a.RemoteAddr().String())
 }
 
 // lose reports a connection that is closed because of a failover.

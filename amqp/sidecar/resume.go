@@ -8,32 +8,31 @@ import (
 	"net"
 	"time"
 
-	"github.com/understudy-mq/understudy/amqp/v091/wire"
+	"github.com/understudy-mq/understudy/amqp/sidecar/internal/frames"
+	"github.com/understudy-mq/understudy/amqp/sidecar/internal/state"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // This file passes a session from one link to the next.
 
-const (
-	// suspicionTimeout is the silence after which a connection looks for a second link. A node sends a frame every
-	// second.
-	suspicionTimeout = 2 * time.Second
-	// redoPause delays the new deliveries of a connection that has repeated lost ones, so that other workers can take
-	// their own messages back first.
-	redoPause = time.Second
-)
+// suspicionTimeout is the silence after which a connection looks for a second link. A node sends a frame every second.
+const suspicionTimeout = 2 * time.Second
 
 // carry reads one node after another, and returns how the session has ended.
 func (c *conn) carry(o *opening) (err error) {
-	defer c.endInterruption("")
+	defer func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.endInterruption("")
+	}()
 	for since := time.Now(); err == nil; {
-		l, began, stored, passed := o.link, time.Now(), c.mark.Stored, c.passed
+		l, began, progress := o.link, time.Now(), c.progress
 		o, err = c.serveLink(l)
 		cause := c.leave(l, err)
-		if final(cause) != nil || errors.Is(cause, errClosed) || c.ctx.Err() != nil {
+		if frames.Final(cause) != nil || errors.Is(cause, state.ErrClosed) || c.ctx.Err() != nil {
 			return cause
 		}
-		progressed := c.passed != passed || c.mark.Stored != stored
+		progressed := c.progress != progress
 		if o != nil && !progressed { // a message that needs longer than the time between two stalls must still arrive
 			c.linkTimeout = min(2*c.linkTimeout, time.Minute)
 		}
@@ -58,10 +57,10 @@ func (c *conn) carry(o *opening) (err error) {
 
 // serveLink reads a link until it ends, or until a second link has resumed the session.
 func (c *conn) serveLink(l *link) (second *opening, err error) {
-	x := &scan{mark: c.mark, blocked: c.out.blocked}
-	defer func() { c.s.memory.release(&x.large) }()
+	x := newScan(c, l)
+	defer x.close()
 	for second == nil && err == nil {
-		switch err = c.readNode(l, x); {
+		switch err = x.read(); {
 		case isTimeout(err):
 			second, err = c.suspect(l, err)
 		case errors.Is(err, errMove):
@@ -98,7 +97,7 @@ func (c *conn) suspect(l *link, silence error) (*opening, error) {
 		c.s.nodes.forgetStall(l.node)
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.endOutage()
+		c.step(state.Recovered{})
 		c.endInterruption("")
 		return nil, c.ctx.Err()
 	}
@@ -112,23 +111,19 @@ func (c *conn) suspect(l *link, silence error) (*opening, error) {
 
 // leave closes a link that has ended with err, and returns the first cause.
 func (c *conn) leave(l *link, err error) error {
-	_, closedByNode := errors.AsType[*closure](err)
+	_, closedByNode := errors.AsType[*frames.Closure](err)
 	c.mu.Lock()
 	c.link = nil
 	c.s.processes.leave(l)
-	idle := !l.sending
-	broken := l.broken
-	// A node that gets no input keeps sending, and then hangs up because it has missed the heartbeats.
-	stalled := !closedByNode && c.ctx.Err() == nil && l.sent > c.mark.Read && time.Since(c.progressed) >= time.Second
-	if !closedByNode { // otherwise the node's last mark has said how much it has applied
-		c.hello.Sent = max(c.hello.Sent, l.sent)
-	}
+	idle, broken, status := !l.sending, l.broken, c.session.Link()
 	c.mu.Unlock()
-	if stalled {
+	c.pass(state.Unlinked{ByNode: closedByNode})
+	// A node that gets no input keeps sending, and then hangs up because it has missed the heartbeats.
+	if !closedByNode && c.ctx.Err() == nil && status.Unread && time.Since(status.Progressed) >= time.Second {
 		c.s.nodes.noteStall(l.node)
 	}
 	if closedByNode && idle {
-		_ = l.put(closeOk()) // without it, the session ends a few seconds later
+		_ = l.put(frames.CloseOk()) // without it, the session ends a few seconds later
 	}
 	l.close()
 	if broken != nil && (errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe)) {
@@ -142,13 +137,14 @@ func (c *conn) breakLink(why error) {
 	if l := c.link; l != nil {
 		l.broken = why
 		l.close()
+		l.reviewWait(c)
 		c.changed.Broadcast()
 	}
 }
 
 // reconnect finds a node that has the session.
 func (c *conn) reconnect(ctx context.Context, since time.Time) (*opening, error) {
-	return c.find(ctx, search{since: since, logsIn: true, try: func(ctx context.Context, n *node) (*opening, error) {
+	return c.find(ctx, since, func(ctx context.Context, n *node) (*opening, error) {
 		select {
 		case c.s.resumes <- struct{}{}:
 		case <-ctx.Done():
@@ -163,10 +159,10 @@ func (c *conn) reconnect(ctx context.Context, since time.Time) (*opening, error)
 			c.endHold()
 		}
 		return o, err
-	}})
+	})
 }
 
-// adopt makes a link the connection's, and resends the input that its node needs.
+// adopt makes a link the connection's.
 func (c *conn) adopt(o *opening) error {
 	defer c.endHold()
 	for _, l := range c.unanswered {
@@ -174,71 +170,44 @@ func (c *conn) adopt(o *opening) error {
 	}
 	c.unanswered = nil
 	c.spareUnreadInput()
-	r := o.resumed
-	c.mu.Lock()
-	if r.From < c.in.first || r.From > c.in.end {
-		c.noteLostResults()
-		c.mu.Unlock()
-		_ = o.put(closeWith(wire.ReplyConnectionForced, "the connection cannot be resumed").frame()) // ends the session at once
+	if err := c.resumeAt(o); err != nil {
+		_ = o.put(frames.Forced("the connection cannot be resumed").Frame()) // ends the session at once
 		o.close()
-		return errors.New("the cluster has lost input that the sidecar no longer had, so confirmed messages may be missing")
+		return err
 	}
-	promoted := c.hello.Resumes && r.Generation != c.generation.number
-	if c.hello.Resumes && !r.Recovering && !c.isHeadless {
-		c.s.report.resumed()
-	}
-	c.continueFrom(o, promoted)
-	c.endOutage()
-	switch {
-	case r.Released:
-		c.recoverInput("its deliveries, consumers and exclusive queues were released, because its lease had expired")
-	case r.Recovering:
-		c.recoverInput("a standby was promoted that had not received all deliveries and replies of this connection")
-	case !promoted && !r.Redoes: // otherwise the resent input can still fail
-		c.endInterruption(o.node.address)
-	}
-	c.endWatch()
-	c.repeatQueries()
-	if c.in.end > 0 || c.closeFrame != nil || len(c.queries.unsent) > 0 {
-		c.sendLater()
-	}
-	c.mu.Unlock()
 	c.s.noteGeneration(c.login.vhost, c.generation)
 	return nil
 }
 
-// continueFrom takes over the positions of a resume. c.mu is held.
-func (c *conn) continueFrom(o *opening, promoted bool) {
-	r, h := o.resumed, &c.hello
-	h.Resumes = true
-	h.Group = r.Group
-	h.Number = r.Number
-	h.Name = r.Name
-	if promoted {
-		h.Doubtful = h.Sent
+func (c *conn) resumeAt(o *opening) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	actions := c.session.Step(state.Resumed{Resumed: o.resumed}, time.Now())
+	if actions.Err == nil {
+		c.login.ticket = o.resumed.Ticket
+		c.generation = o.generation()
+		c.link = o.link
+		o.lastWrite = time.Now()
+		c.s.processes.join(o.link, o.resumed.Process)
+		c.tunnel.repeatQueries()
 	}
-	if promoted && c.in.published > r.From {
-		c.noteRepeated()
+	c.act(&actions)
+	return actions.Err
+}
+
+// cannotResume returns the end of a connection that was interrupted by cause, and then refused with err.
+func (c *conn) cannotResume(cause, err error) error {
+	if c.ctx.Err() != nil {
+		return c.ctx.Err()
 	}
-	if r.Redoes {
-		h.RedoEnd = h.End
-		o.creditFrom = time.Now().Add(redoPause)
+	refused := state.Refused{Reason: frames.Reason(err)}
+	if why := frames.Final(err); why != nil {
+		refused.Code = why.ReplyCode
 	}
-	c.leased = r.Leased
-	c.ticket = r.Ticket
-	c.generation = o.generation()
-	c.promised = max(c.promised, c.mark.Stored)
-	c.mark.Received = r.Received
-	c.mark.Read = r.From
-	c.mark.Stored = r.From
-	c.mark.Replicated = min(c.mark.Replicated, r.From)
-	c.out.rewind(r.Received)
-	c.link = o.link
-	c.s.processes.join(o.link, r.Process)
-	c.progressed = time.Now()
-	o.sent = r.From
-	o.backlog = c.in.end
-	o.lastWrite = time.Now()
+	if _, explained := errors.AsType[*frames.Closure](cause); explained {
+		refused.Reason += ", after " + cause.Error()
+	}
+	return c.pass(refused).Err
 }
 
 // leaveOlder moves the connection if its node belongs to a former primary.
@@ -254,15 +223,18 @@ func (c *conn) leaveOlder(newest generation) {
 func (c *conn) interrupt(from *node, cause error, since time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.outage = since
-	if c.listens() && c.lost == nil && !c.interrupted.Swap(true) {
+	c.step(state.Interrupted{Since: since})
+	if c.session.Hidden() && !c.interrupted {
+		c.interrupted = true
 		c.s.report.interrupt(from.address, cause, since)
 	}
 }
 
 // endInterruption reverses interrupt, if that was called. node is "" unless the application continues at a new link.
+// c.mu is held.
 func (c *conn) endInterruption(node string) {
-	if c.interrupted.Swap(false) {
+	if c.interrupted {
+		c.interrupted = false
 		c.s.report.endInterruption(node)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/amqp/sidecar/internal/state"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 )
@@ -30,15 +31,15 @@ type Sidecar struct {
 	closed  closedConns
 	report  report
 	logins  knownLogins
-	memory  *memory
+	shared  state.Shared
+	large   *largeDeliveries
 	resumes chan struct{} // has an element for each resume in progress
 
-	results       results
 	processes     processes
 	closedSockets closedSockets
 
-	released, parting atomic.Int64  // the connections with these flags of ending
-	unreplicated      atomic.Uint64 // the publishes that a standby may have lacked when the sidecar stopped
+	forgotten    sync.Map      // has the vhosts of state.Forgotten, until their next promotion
+	unreplicated atomic.Uint64 // the publishes that a standby may have lacked when the sidecar stopped
 
 	ctx     context.Context // ends when Shutdown returns or gives up
 	cancel  context.CancelFunc
@@ -48,7 +49,7 @@ type Sidecar struct {
 	stopped      bool
 	lastAccepted time.Time
 	listeners    []net.Listener
-	conns        map[*conn]bool
+	roles        map[*application]role
 	generations  map[string]generation // by vhost
 }
 
@@ -58,7 +59,7 @@ type generation struct {
 	number              uint64
 }
 
-// sameDeployment reports whether two ids may name one deployment, which gets its id when its upgrade is finalized.
+// sameDeployment reports whether two ids may name one deployment, whose nodes may not know its id yet.
 func sameDeployment(a, b string) bool { return a == b || a == "" || b == "" }
 
 func (g generation) sameVhost(other generation) bool {
@@ -76,12 +77,15 @@ func New(o Options) (*Sidecar, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Sidecar{o: o, resumes: make(chan struct{}, concurrentResumes), conns: map[*conn]bool{}, generations: map[string]generation{}}
+	s := &Sidecar{o: o, resumes: make(chan struct{}, concurrentResumes), generations: map[string]generation{}}
+	s.roles = map[*application]role{}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.closed.byVhost = map[string][]*conn{}
+	s.closed.byVhost = map[string][]*closedConn{}
 	s.processes.byID = map[string]*process{}
 	s.closed.all = map[*conn]generation{}
-	s.memory = newMemory(o.MemoryLimit)
+	s.shared.Sizes = state.DefaultSizes
+	s.shared.Limit = o.MemoryLimit
+	s.large = newLargeDeliveries(o.MemoryLimit / 2)
 	s.report.log = o.Logger
 	s.nodes = newNodes(s, addresses)
 	return s, nil
@@ -133,34 +137,43 @@ func (c ownEnd) Read(b []byte) (int, error) {
 
 // start serves an application's connection, or closes it and returns false after Shutdown.
 func (s *Sidecar) start(nc net.Conn) bool {
-	c := newConn(s, nc)
-	return s.run(c, c.serve)
+	a := newApplication(s, nc)
+	return s.run(a, a, a.serve)
 }
 
-// run is start for a connection that serve runs.
-func (s *Sidecar) run(c *conn, serve func()) bool {
+// run is start for an application with its first role, which serve runs.
+func (s *Sidecar) run(a *application, first role, serve func()) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stopped {
-		c.cancel()
-		_ = c.app.Close()
+		_ = a.Close()
 		return false
 	}
-	s.conns[c] = true
+	s.roles[a] = first
 	s.lastAccepted = time.Now()
 	s.serving.Go(func() {
-		defer s.remove(c)
+		defer s.remove(a)
 		defer panics.Recover(s.o.Logger, panics.Connection, nil)
 		serve()
 	})
 	return true
 }
 
-func (s *Sidecar) remove(c *conn) {
-	c.abort()
+// assign gives an application its next role, and reports false after Shutdown.
+func (s *Sidecar) assign(a *application, next role) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.conns, c)
+	if !s.stopped {
+		s.roles[a] = next
+	}
+	return !s.stopped
+}
+
+func (s *Sidecar) remove(a *application) {
+	_ = a.Close()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.roles, a)
 }
 
 func (s *Sidecar) isStopped() bool {
@@ -169,10 +182,20 @@ func (s *Sidecar) isStopped() bool {
 	return s.stopped
 }
 
-func (s *Sidecar) connections() []*conn {
+func (s *Sidecar) applications() map[*application]role {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Collect(maps.Keys(s.conns))
+	return maps.Clone(s.roles)
+}
+
+// connections returns those that have an application.
+func (s *Sidecar) connections() (all []*conn) {
+	for _, r := range s.applications() {
+		if c, ok := r.(*conn); ok {
+			all = append(all, c)
+		}
+	}
+	return all
 }
 
 // Check returns nil once a node accepts connections. If ctx ends first, the error has each node's problem.
@@ -200,7 +223,7 @@ func (s *Sidecar) noteGeneration(vhost string, g generation) {
 		s.generations[vhost] = g
 	}
 	if g.follows(known) {
-		s.results.undecided.Add(1)
+		s.shared.Results.Undecided.Add(1)
 		s.serving.Go(func() { s.awaitRepeats(vhost, g) })
 	}
 	s.mu.Unlock()

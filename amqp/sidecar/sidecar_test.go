@@ -62,9 +62,7 @@ func TestALoginIsRepeatedWithTheNewestSecret(t *testing.T) {
 	} {
 		var x login
 		x.setStartOk(&wire.ConnectionStartOk{Mechanism: mechanism, Response: []byte(responses[0])})
-		var f frame
-		var m wire.ConnectionStartOk
-		if !must(f.parse(x.startOkWith([]byte("newest")), 1000)) || !f.decode(&m) || string(m.Response) != responses[1] {
+		if m := decodeStartOk(x.startOkWith(new([]byte("newest")))); string(m.Response) != responses[1] {
 			t.Errorf("%s: %q", mechanism, m.Response)
 		}
 	}
@@ -111,9 +109,9 @@ func otherBroker(answer wire.Method) func(net.Conn) {
 		_, _ = io.ReadFull(nc, make([]byte, len(header091)))
 		for _, m := range []wire.Method{&wire.ConnectionStart{}, &wire.ConnectionTune{}} {
 			_ = s.put(wire.AppendMethod(nil, 0, m))
-			_, _ = s.next(time.Second)
+			_, _ = s.nextFrame(time.Second)
 		}
-		if f, _ := s.next(time.Second); f.method() == wire.IDConnectionOpen && writeFirst(&s, &s, wire.AppendMethod(nil, 0, answer)) {
+		if f, _ := s.nextFrame(time.Second); f.Method() == wire.IDConnectionOpen && writeFirst(&s, &s, wire.AppendMethod(nil, 0, answer)) {
 			_, _ = io.Copy(nc, nc)
 		}
 	}
@@ -246,12 +244,12 @@ func TestANodeThatIsBackGetsNewConnections(t *testing.T) {
 func TestAFailedWriteBreaksTheLink(t *testing.T) {
 	withSidecar(t, Options{URLs: []string{"a"}}, func(r *rig) {
 		app, node := net.Pipe()
-		c := newConn(r.Sidecar, app)
-		c.link = &link{socket: socket{Conn: node}}
+		c := newApplicationConn(newApplication(r.Sidecar, app))
+		c.link = &link{socket: socket{Conn: node}, beat: true}
 		_ = node.Close()
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.send(c.link)
+		c.sendNow()
 		if c.link.broken == nil {
 			r.t.Error("the link is still in use")
 		}

@@ -1,11 +1,13 @@
 package sidecar
 
 import (
-	"iter"
 	"net"
 	"sync"
 	"time"
 
+	"github.com/understudy-mq/understudy/amqp/internal/linger"
+	"github.com/understudy-mq/understudy/amqp/sidecar/internal/frames"
+	"github.com/understudy-mq/understudy/amqp/sidecar/internal/state"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 )
 
@@ -21,7 +23,10 @@ type socket struct {
 	buf        *[]byte
 	start, end int // the unread bytes
 	expected   int // the room that the next read should have
+	closer     linger.Closer
 }
+
+func (s *socket) Close() error { return s.closer.Close(s.Conn, s.Conn) }
 
 func (s *socket) unread() []byte {
 	if s.buf == nil {
@@ -94,62 +99,15 @@ func borrow(size int) *[]byte {
 	return new(make([]byte, size))
 }
 
-// frame is a frame with its encoding.
-type frame struct {
-	wire.Frame
-	raw []byte
-}
-
-// id returns the id of a method, and 0 for any other frame.
-func (f *frame) id() wire.ID {
-	if f.Type != wire.FrameMethod {
-		return 0
-	}
-	id, _, _ := wire.SplitMethod(f.Payload)
-	return id
-}
-
-// method is id for a frame on channel 0, and returns 0 for any other.
-func (f *frame) method() wire.ID {
-	if f.Channel != 0 {
-		return 0
-	}
-	return f.id()
-}
-
-// framesOf yields the complete frames at the start of b, with their positions. Each is valid until the next.
-func framesOf(b []byte) iter.Seq2[int, *frame] {
-	return func(yield func(int, *frame) bool) {
-		var f frame
-		for at := 0; ; at += len(f.raw) {
-			if complete, _ := f.parse(b[at:], bufferBytes); !complete || !yield(at, &f) {
-				return
-			}
-		}
-	}
-}
-
-// decode reports whether the frame is a well-formed m on channel 0, and reads it.
-func (f *frame) decode(m wire.Method) bool {
-	return f.method() == m.ID() && m.Decode(f.Payload[4:]) == nil
-}
-
-// parse reads the frame at the start of b, and reports whether it is complete.
-func (f *frame) parse(b []byte, payloadMax uint32) (bool, error) {
-	n, err := wire.Parse(b, payloadMax, &f.Frame)
-	f.raw = b[:n]
-	return n > 0, err
-}
-
-// next returns the next frame of a handshake, other than a heartbeat. The frame is valid until the next read.
-func (s *socket) next(silence time.Duration) (*frame, error) {
-	f := new(frame)
+// nextFrame returns the next frame of a handshake, other than a heartbeat. The frame is valid until the next read.
+func (s *socket) nextFrame(silence time.Duration) (*frames.Frame, error) {
+	f := new(frames.Frame)
 	for end := time.Now().Add(max(handshakeTimeout, silence)); ; {
-		complete, err := f.parse(s.unread(), handshakeFrameBytes)
+		complete, err := f.Parse(s.unread(), handshakeFrameBytes)
 		if err == nil && !complete {
 			err = s.fill(max(min(silence, time.Until(end)), 1))
 		}
-		s.consume(len(f.raw))
+		s.consume(len(f.Raw))
 		if err != nil || (complete && f.Type != wire.FrameHeartbeat) {
 			return f, err
 		}
@@ -158,8 +116,8 @@ func (s *socket) next(silence time.Duration) (*frame, error) {
 
 // put writes frames of a handshake or of a close.
 func (s *socket) put(b []byte) error {
-	_ = s.SetWriteDeadline(time.Now().Add(closeTimeout)) // the write reports a closed socket
-	defer s.SetWriteDeadline(time.Time{})                //nolint:errcheck // likewise
+	_ = s.SetWriteDeadline(time.Now().Add(state.CloseTimeout)) // the write reports a closed socket
+	defer s.SetWriteDeadline(time.Time{})                      //nolint:errcheck // likewise
 	_, err := s.Write(b)
 	return err
 }

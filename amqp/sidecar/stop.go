@@ -55,7 +55,7 @@ func await(ctx context.Context, done func() bool) {
 func (s *Sidecar) isQuiet() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.conns) == 0 && time.Since(s.lastAccepted) >= quietPause
+	return len(s.roles) == 0 && time.Since(s.lastAccepted) >= quietPause
 }
 
 func (s *Sidecar) closeConnections(ctx context.Context) {
@@ -65,18 +65,21 @@ func (s *Sidecar) closeConnections(ctx context.Context) {
 		_ = l.Close()
 	}
 	s.mu.Unlock()
-	for _, c := range s.connections() {
-		c.stop()
+	for _, r := range s.applications() {
+		r.stop()
 	}
-	await(ctx, func() bool { return len(s.connections()) == 0 })
+	await(ctx, func() bool { return len(s.applications()) == 0 })
 }
 
 // end drops all that is left. discarded is Stats.Discarded as of the start of the stop.
 func (s *Sidecar) end(ctx context.Context, discarded uint64) error {
-	left := s.connections()
+	left := s.applications()
 	s.cancel()
-	for _, c := range left {
-		c.abort()
+	for a, r := range left {
+		if c, ok := r.(*conn); ok {
+			c.abort()
+		}
+		_ = a.Close()
 	}
 	s.serving.Wait()
 	s.nodes.close()

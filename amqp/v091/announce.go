@@ -16,13 +16,8 @@ import (
 // and session; the last describes the session that made the binding. amq.failover, and amq.qpid
 // with the key cluster, list the hosts in Qpid's format.
 
-// AnnounceHosts returns the message that lists the cluster's nodes, in the format of the given
-// status exchange.
-func AnnounceHosts(exchange string, hosts []string) (key string, properties, body []byte) {
-	return AnnounceListeners(exchange, hosts, false)
-}
-
-// AnnounceListeners is AnnounceHosts for addresses that require TLS if secure is set.
+// AnnounceListeners returns the message that lists the cluster's nodes, in the format of the given
+// status exchange. secure says that the addresses require TLS.
 func AnnounceListeners(exchange string, hosts []string, secure bool) (key string, properties, body []byte) {
 	scheme := "amqp:tcp:"
 	if secure {

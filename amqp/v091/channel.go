@@ -32,8 +32,6 @@ type channel struct {
 	transacted  bool // tx.select was sent
 	uncommitted bool // the open transaction has a settlement
 
-	missingSettlement bool // the recovery of an exact session has left out a settlement of that transaction
-
 	withholds        bool     // the channel has withheld frames
 	withholdsPublish bool     // one of them belongs to a publish
 	waits            *waiting // the deferred method, or nil
@@ -56,6 +54,7 @@ func (r *receiver) refuseChannel(number uint16, f *fault) {
 	r.log.Debug("closing a channel after a client error", "channel", number, "error", f)
 	ch := r.channels[number]
 	r.content.drop(&ch.content)
+	r.takePieces(ch.number)
 	if r.tunnel != nil {
 		r.tunnel.dropMessage(number)
 	}
@@ -138,7 +137,6 @@ func (r *receiver) closedChannelFrame(f *wire.Frame) *fault {
 	ch.confirming = false
 	ch.transacted = false
 	ch.uncommitted = false
-	ch.missingSettlement = false
 	ch.waited = false
 	r.shared.Channels.Add(1)
 	r.session.Do(&entry.ChannelOpen{Ref: entry.Ref{Channel: f.Channel}})
@@ -172,6 +170,7 @@ func (r *receiver) refusedChannelFrame(ch *channel, f *wire.Frame) *fault {
 
 func (r *receiver) shut(ch *channel) {
 	r.content.drop(&ch.content)
+	r.takePieces(ch.number)
 	if r.shared.failed.has(ch.number) { // otherwise the pending replies precede the close
 		r.shared.answers.drop(ch.number)
 	}
@@ -195,6 +194,8 @@ func (r *receiver) methodFrame(ch *channel, payload []byte) *fault {
 		switch {
 		case id == exact.NoteID && x.redo != nil:
 			return r.reinstate(ch, payload)
+		case id == exact.PieceID:
+			return r.pieceFrame(ch, args)
 		case r.leavesOut(ch, id, args):
 			return nil
 		case x.resumed && id == wire.IDChannelCloseOk: // the previous node may have closed the channel by itself
@@ -320,12 +321,12 @@ func (r *receiver) settle(ch *channel, o entry.Outcome, multiple bool, tag uint6
 	r.session.Settle(ch.number, o, multiple, first, tag)
 }
 
-// settleStreams is endpoint.Readers.SettleAs.
+// settleStreams is endpoint.Readers.Settle.
 func (r *receiver) settleStreams(o entry.Outcome, channel uint16, tag uint64, multiple bool) (read bool, queues uint64) {
 	if r.exact != nil {
 		r.readers.SettlingAt(r.exact.current)
 	}
-	return r.readers.SettleAs(o, channel, tag, multiple, r.grant.Named || r.exact.hasResumed())
+	return r.readers.Settle(o, channel, tag, multiple, r.grant.Named || r.exact.hasResumed())
 }
 
 // saveStreamPositions reports the progress of the stream readers, before a command that ends some of them.

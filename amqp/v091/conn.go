@@ -18,6 +18,7 @@ func New(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 	sh := newShared(c.Status())
 	receiver := newReceiver(opts, c.Log(), c, c.Outbox(), sh)
 	sender := newSender(opts, c.Log(), sh, c.Session, c.Announce, c)
+	sender.reports.Socket = c
 	receiver.readers, sender.readers = c.Readers(), c.Readers()
 	sender.traced = c.Traced()
 	return endpoint.Protocol{

@@ -178,8 +178,11 @@ func (r *receiver) bodyFrame(ch *channel, piece []byte) *fault {
 func (r *receiver) gather(ch *channel, piece []byte) *fault {
 	a := &ch.content
 	n := uint64(len(piece))
-	if limit := assemblies * r.opts.MaxMessageBytes; r.content.bytes+n > limit {
-		return refuse(core.CodeResourceError, wire.IDBasicPublish, "incomplete messages of this connection exceed %d bytes", limit)
+	if fault := r.checkIncomplete(n); fault != nil {
+		return fault
+	}
+	if r.hasPieces(ch.number) {
+		return errAmidPieces()
 	}
 	r.received(a, n)
 	if a.body == nil {
@@ -202,6 +205,14 @@ func (r *receiver) gather(ch *channel, piece []byte) *fault {
 		r.session.Fragment(ch.number, a.body)
 		a.inPieces = true
 		a.body = nil
+	}
+	return nil
+}
+
+// checkIncomplete returns an error unless the connection's incomplete messages have room for n more bytes.
+func (r *receiver) checkIncomplete(n uint64) *fault {
+	if limit := assemblies * r.opts.MaxMessageBytes; r.content.bytes+n > limit {
+		return refuse(core.CodeResourceError, wire.IDBasicPublish, "incomplete messages of this connection exceed %d bytes", limit)
 	}
 	return nil
 }

@@ -13,6 +13,13 @@ import (
 )
 
 func (s *sender) delivered(e *session.Event, c *outChannel) {
+	if e.NoAck && !c.leftOut && s.shared.gone.has(e.Channel) && endpoint.ReturnsUnsent(s.session()) {
+		c.leftOut = true
+		s.reports.LeaveOut(e.Channel)
+	}
+	if c.leftOut {
+		return
+	}
 	parts, ok := s.content(e)
 	if !ok {
 		return
@@ -29,7 +36,7 @@ func (s *sender) delivered(e *session.Event, c *outChannel) {
 	s.traced.Add(e, &s.record)
 	s.body(e.Channel, parts)
 	if e.NoAck || e.Windowed {
-		s.reports.Add(e)
+		s.reports.Add(e, len(s.buf)+s.aheadBodies)
 	}
 }
 
@@ -46,6 +53,9 @@ func (s *sender) delivering(e *session.Event, c *outChannel) {
 }
 
 func (s *sender) gotten(e *session.Event, c *outChannel) {
+	if c.leftOut { // a report of this delivery would cover those that were left out
+		return
+	}
 	parts, ok := s.content(e)
 	if !ok {
 		return
@@ -60,7 +70,7 @@ func (s *sender) gotten(e *session.Event, c *outChannel) {
 	s.traced.Add(e, &s.record)
 	s.body(e.Channel, parts)
 	if e.NoAck {
-		s.reports.Add(e)
+		s.reports.Add(e, len(s.buf)+s.aheadBodies)
 	}
 }
 
@@ -103,7 +113,7 @@ func (s *sender) content(e *session.Event) (parts [][]byte, ok bool) {
 		return nil, false
 	}
 	s.traced.Logger(s.log, e).Error("cannot read a message", "channel", e.Channel, "number", e.Number, "error", err)
-	s.reports.ReadFailed(s.session(), err)
+	endpoint.ReadFailed(s.session(), err)
 	s.shared.Closing.Store(true)
 	text := fmt.Sprintf("cannot read message %d: see the node's log", e.Number)
 	s.closeFor(&session.Error{Code: core.CodeInternalError, Text: text}, true)

@@ -41,5 +41,5 @@
 //
 // Concurrency: New is safe from any goroutine. Its result follows the rules of endpoint.Protocol.
 //
-// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
+// Not a supported API: the exported names exist for Understudy's own use, and may change.
 package v091

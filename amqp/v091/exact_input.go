@@ -30,7 +30,6 @@ type exactInput struct {
 	redo     *redo             // nil unless lost input is being repeated
 	doubtful uint64            // a lost primary may have applied the input before this offset
 
-	leased     bool
 	resumed    bool
 	recovering bool
 	quiet      bool // the client has asked for fewer frames
@@ -95,14 +94,14 @@ func (r *receiver) exactFrame(f *wire.Frame, last bool) {
 			r.refused(0, fault)
 		}
 		return
-	case kind == exact.KindPace && x.leased:
+	case kind == exact.KindPace:
 		r.takePace(f)
 		return
 	}
 	x.changed = true
 	x.current = x.read
 	x.read += uint64(len(f.Payload) + wire.FrameOverhead)
-	if id == exact.NoteID && f.Channel == 0 && x.leased {
+	if id == exact.NoteID && f.Channel == 0 {
 		if x.redo == nil || x.current >= x.redo.End { // the state machine has these deliveries
 			return
 		}
@@ -165,12 +164,10 @@ func (r *receiver) takeReceipt(f *wire.Frame, last bool) {
 		r.session.Hurry()
 		r.out.Notify(markAtOnce{})
 	}
-	if last && x.leased { // a receipt travels alone if deliveries may wait for it
+	if last { // a receipt travels alone if deliveries may wait for it
 		r.session.Hurry()
 	}
-	if x.leased {
-		r.updateLease()
-	}
+	r.updateLease()
 }
 
 func (r *receiver) takePace(f *wire.Frame) {
@@ -259,14 +256,11 @@ func (r *receiver) advance() *entry.Advance {
 	x.findGaps()
 	var c exact.Coder
 	x.progress.code(&c)
-	cmd := &entry.Advance{Received: x.receipt.Received, Progress: c.Buf, Recovering: x.recovering}
+	cmd := &entry.Advance{Received: x.receipt.Written, Progress: c.Buf, Recovering: x.recovering}
 	if x.redo != nil {
 		r.advanceRedo()
 	}
-	if x.leased {
-		cmd.Received = x.receipt.Written
-		r.updateLease()
-	}
+	r.updateLease()
 	return cmd
 }
 

@@ -25,7 +25,7 @@ const (
 	largestFrameBytes = 1 << 20
 	// exactHeartbeat makes the broker send a frame every second, whatever the application has negotiated.
 	exactHeartbeat = 2 * time.Second
-	// sidecarHeartbeat applies to a leased session whose application has no heartbeats. The broker's own frames keep
+	// sidecarHeartbeat applies to a session whose application has no heartbeats. The broker's own frames keep
 	// TCP's keepalive from running, which would end a direct connection to a dead host after about 150 seconds.
 	sidecarHeartbeat = 70 * time.Second
 )
@@ -73,6 +73,16 @@ func (r *receiver) greet(f *wire.Frame) *fault {
 	return refuse(core.CodeSyntaxError, 0, "an exact resume must begin with one well-formed hello, followed by memos")
 }
 
+// checkVersion refuses a hello that asks for no session of exact.Version.
+func (r *receiver) checkVersion() *fault {
+	if g := r.greeting; g == nil || (g.Version >= exact.Version && g.Seed != "") {
+		return nil
+	}
+	const why = "it asks for version 1 of the exact resume, which this node does not have: upgrade the sidecar to 0.7.0 or later"
+	r.log.Warn("refused a sidecar", "user", r.user, "reason", why)
+	return refuse(core.CodeNotImplemented, wire.IDConnectionOpen, "the sidecar is refused, because "+why)
+}
+
 // requestExact returns the request for an exact session, or nil. It makes the sender keep the session's events
 // until the handshake is complete.
 func (r *receiver) requestExact() *session.Exact {
@@ -86,7 +96,6 @@ func (r *receiver) requestExact() *session.Exact {
 		HasAllInput: g.HasAllInput, Group: g.Group, Session: g.Number,
 	}}
 	g.request.Command.VhostID = g.VhostID
-	g.request.Leased = g.Version >= exact.Version && g.Seed != ""
 	g.request.Name = g.Name
 	g.request.Secret = g.Seed
 	g.request.Role = g.role
@@ -123,26 +132,21 @@ func (r *receiver) openExact(ok *wire.ConnectionOpenOk) {
 	r.frameMax = max(r.frameMax, largestFrameBytes)
 	out := r.restore(g)
 	state := g.request.Resumption
-	var more exact.ResumedV2
-	if state.Leased {
-		more = exact.ResumedV2{
-			Name: g.request.Name, Ticket: g.request.Ticket(), Leased: true, Redoes: r.exact.redo != nil, Released: state.Released,
-			Process: r.opts.Process,
-		}
-		r.random = r.exact.seededNames(g.Seed)
-		r.setPace(0)
-	}
+	r.random = r.exact.seededNames(g.Seed)
+	r.setPace(0)
 	if r.tunnel != nil {
 		out.tunnel = r.openTunnel(&g.request, r.session.Session)
 	}
 	out.hosts = hosts
+	out.takesPieces = g.request.TakesPieces
 	out.currentHosts = func() []string { return r.opts.SiteHosts(secure) }
 	group, id := g.request.Place()
 	out.replicated = func() uint64 { return r.opts.Replicated(group) }
 	r.out.Notify(&exact.Resumed{
 		VhostID: g.request.VhostID, Generation: g.request.Generation, Received: out.Received, From: out.Stored, Recovering: out.recovering,
 		Group: group, Number: cmp.Or(state.Number, id),
-		ResumedV2: more,
+		Name: g.request.Name, Ticket: g.request.Ticket(), Leased: true, Redoes: r.exact.redo != nil, Released: state.Released,
+		Process: r.opts.Process, Pass: r.reportPass(),
 	})
 	r.out.Notify(ok)
 	r.blocked.notified = out.memo.blocked
@@ -156,7 +160,7 @@ func (r *receiver) openExact(ok *wire.ConnectionOpenOk) {
 	r.FlowChanged()
 }
 
-// setPace sets the longest time between two frames for a leased session; see exact.Pace.
+// setPace sets the longest time between two frames; see exact.Pace.
 func (r *receiver) setPace(seconds uint16) {
 	r.exact.quiet = seconds > 1
 	r.world.Heartbeats(cmp.Or(r.heartbeat, sidecarHeartbeat), time.Duration(max(seconds, 1))*exactHeartbeat)
@@ -165,10 +169,10 @@ func (r *receiver) setPace(seconds uint16) {
 // restore rebuilds the receiver's state from the state machine's, and returns the sender's.
 func (r *receiver) restore(g *greeting) *exactOutput {
 	state := g.request.Resumption
-	x := &exactInput{session: &g.request, leased: state.Leased, resumed: g.Resumes, repeatTo: g.Answered, oldGaps: map[uint16]uint64{}}
+	x := &exactInput{session: &g.request, resumed: g.Resumes, repeatTo: g.Answered, oldGaps: map[uint16]uint64{}}
 	r.exact = x
 	var old progress
-	old.code(exact.Decoder(state.Progress))
+	old.code(exact.Decoder(slices.Clone(state.Progress)))
 	for _, gap := range old.gaps {
 		x.oldGaps[gap.channel] = gap.from
 	}
@@ -176,6 +180,7 @@ func (r *receiver) restore(g *greeting) *exactOutput {
 	x.taken = old.taken
 	x.logged = old.taken
 	x.closing = old.closing
+	r.restorePieces(old.pieces)
 	if old.closing {
 		r.phase = closing
 	}
@@ -190,7 +195,6 @@ func (r *receiver) restore(g *greeting) *exactOutput {
 	if x.redo != nil {
 		r.session.Do(&entry.Redo{Incomplete: g.Incomplete, Topology: uint32(out.memo.topology)})
 	}
-	out.leased = x.leased
 	out.countsReturns = g.Anonymous
 	out.attempt = g.Attempt
 	out.storedBefore = old.stored()
@@ -216,12 +220,12 @@ func (x *exactInput) compareHistory(g *greeting, old *progress, memo *connection
 	// An early answer is valid only after the logged input before it.
 	lostAnswers := g.Answered > old.taken && memo.earlyFrom > old.taken
 	lostHistory := lostAnswers || state.Received < g.Received || old.stored() < max(g.Stored, g.RedoEnd)
-	if x.leased && lostHistory {
-		x.redo = &redo{HelloV2: g.HelloV2, requests: g.requests, seenTags: map[uint16]uint64{}}
+	if lostHistory {
+		x.redo = &redo{Hello: g.Hello, requests: g.requests, seenTags: map[uint16]uint64{}}
 		x.repeatTo = 0
 	}
 	// The application has acted on lost output that the resent input would not produce again.
-	unrepeatable := memo.needed > state.Received || (lostAnswers && !x.leased)
+	unrepeatable := memo.needed > state.Received
 	return !unrepeatable && !g.Recovering && !state.Released
 }
 

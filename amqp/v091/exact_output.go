@@ -46,8 +46,7 @@ type exactOutput struct {
 
 	attempt      uint64 // of the client's hello
 	storedBefore uint64 // by the previous connections, whose last marks the client may lack
-	leased       bool
-	takesNotes   bool // a standby may lack the deliveries
+	takesNotes   bool   // a standby may lack the deliveries
 	note         exact.Note
 
 	recovering    bool
@@ -64,6 +63,8 @@ type exactOutput struct {
 
 	replicated   func() uint64 // returns the last entry that every standby has
 	unreplicated []storedAt
+
+	takesPieces func() bool // nil once the client knows that
 
 	currentHosts func() []string
 	hosts        []string
@@ -145,7 +146,7 @@ func (s *sender) exactEvents(events []session.Event) {
 		x.kept = append(x.kept, events...)
 		return
 	}
-	x.takesNotes = x.leased && x.replicated() != math.MaxUint64
+	x.takesNotes = x.replicated() != math.MaxUint64
 	for i := 0; i < len(events) && !s.closed; i++ {
 		e := &events[i]
 		x.unsent = 0
@@ -174,7 +175,7 @@ func (s *sender) exactEvent(e *session.Event) {
 	switch {
 	case e.Command == entry.KindRedo:
 		x.recovering = true // after an ignored refusal, a confirm could name the wrong publish
-		s.buf = exact.Append(s.buf, &exact.Notice{Of: exact.KindLost, Reason: divergedText + e.Text})
+		s.buf = exact.Append(s.buf, &exact.Notice{Of: exact.KindLost, Reason: "a resent request has failed: " + e.Text})
 		if e.Active {
 			s.buf = exact.Append(s.buf, &exact.Notice{Of: exact.KindDiscarded, Reason: e.Text})
 		}
@@ -282,6 +283,10 @@ func (s *sender) mark() {
 	x.noteReplicated()
 	if s.readers.Any() {
 		s.readers.Stored(x.Stored, s.outdate)
+	}
+	if x.takesPieces != nil && x.takesPieces() {
+		x.takesPieces = nil
+		s.buf = exact.Append(s.buf, &exact.Piece{})
 	}
 	s.sendNote()
 	s.collectMemos()

@@ -22,9 +22,9 @@ import (
 // noteDeliveries is the most deliveries that one exact.Note names.
 const noteDeliveries = 256
 
-// redo is the state of a leased session until its resent input is applied.
+// redo is the state of a session until its resent input is applied.
 type redo struct {
-	exact.HelloV2
+	exact.Hello
 	requests map[uint16]exact.Requests
 	seenTags map[uint16]uint64 // by channel, the highest delivery tag that the client has
 	mode     entry.Redo        // the state machine's, after the commands so far
@@ -128,17 +128,6 @@ func (r *receiver) leavesOut(ch *channel, id wire.ID, args []byte) bool {
 			r.skipSeenTags(ch.number)
 		}
 		return x.again() || x.recovering // if the get has had a message, a note follows
-	case wire.IDTxCommit, wire.IDTxRollback:
-		partial := ch.missingSettlement
-		if partial { // a commit would store the job's result, and leave the job in its queue
-			ch.missingSettlement = false
-			r.session.Do(&entry.TxRollback{Ref: entry.Ref{Channel: ch.number}})
-		}
-		return partial
-	}
-	if x.recovering && !x.leased && settlesDeliveries(id) { // such a session has no notes, so its tags name nothing
-		ch.missingSettlement = ch.transacted
-		return true
 	}
 	return false
 }
@@ -146,10 +135,6 @@ func (r *receiver) leavesOut(ch *channel, id wire.ID, args []byte) bool {
 // reportLeftOut makes the client close its application's connection, whose request is not honoured.
 func (r *receiver) reportLeftOut(ch *channel, id wire.ID) {
 	text := fmt.Sprintf("a standby was promoted without its %v, which is not repeated because that could remove newer messages", id)
-	if !r.exact.leased {
-		r.out.Notify(&exact.Notice{Of: exact.KindLost, Reason: divergedText + text})
-		return
-	}
 	r.session.Do(&entry.Redo{Again: true})
 	r.exact.session.Refuse(ch.number, entry.KindRedo, &session.Error{Code: core.CodePreconditionFailed, Text: text})
 	var mode entry.Redo
@@ -158,8 +143,6 @@ func (r *receiver) reportLeftOut(ch *channel, id wire.ID) {
 	}
 	r.session.Do(&mode)
 }
-
-const divergedText = "a resent request has failed: "
 
 // seededNames returns a source of generated names that depends only on a secret and on the request's offset, so
 // that a repeated request gets the name that the client already has.
@@ -182,10 +165,8 @@ func (x *exactOutput) canRedo(e *session.Event) bool {
 		return false
 	}
 	switch e.Kind {
-	case core.EffectConfirmed:
+	case core.EffectConfirmed, core.EffectDelivered, core.EffectGot, core.EffectGetEmpty, core.EffectReply, core.EffectStatus:
 		return true
-	case core.EffectDelivered, core.EffectGot, core.EffectGetEmpty, core.EffectReply, core.EffectStatus:
-		return x.leased
 	}
 	return false
 }

@@ -16,6 +16,7 @@ type progress struct {
 	gaps    []gap
 	closing bool        // a frame was a connection error
 	early   earlyAnswer // the last one, until the client has reported it
+	pieces  []keptPieces
 }
 
 // gap says that a channel's frames from an offset on are withheld, or belong to an incomplete message.
@@ -39,14 +40,18 @@ func (p *progress) code(c *exact.Coder) {
 		exact.Small(c, &g.channel)
 		c.Numbers(&g.from)
 	})
-	if !hasEarly {
-		return
+	if hasEarly {
+		p.early.code(c)
 	}
+	c.Tail(func() { exact.List(c, &p.pieces, func(k *keptPieces) { k.code(c) }) })
+}
+
+func (a *earlyAnswer) code(c *exact.Coder) {
 	if c.Decoding {
-		p.early.reply = new(session.Event)
+		a.reply = new(session.Event)
 	}
-	e := p.early.reply
-	c.Numbers(&p.early.from, &p.early.to)
+	e := a.reply
+	c.Numbers(&a.from, &a.to)
 	exact.Small(c, &e.Kind)
 	exact.Small(c, &e.Command)
 	exact.Small(c, &e.Channel)
@@ -68,7 +73,7 @@ func (p *progress) stored() uint64 {
 type connectionMemo struct {
 	needed    uint64 // the last effect that the client has seen, and that cannot be redone
 	earlyFrom uint64 // of the last earlyAnswer
-	topology  uint64 // for entry.Redo; only a leased session has it
+	topology  uint64 // for entry.Redo
 	blocked   bool
 	gated     bool // the last submit could not be answered early, as with a synchronous standby
 }
@@ -76,9 +81,7 @@ type connectionMemo struct {
 func (m *connectionMemo) code(c *exact.Coder) {
 	c.Numbers(&m.needed, &m.earlyFrom)
 	c.Flags(&m.blocked, &m.gated)
-	if c.Optional(m.topology != 0) {
-		c.Numbers(&m.topology)
-	}
+	c.Tail(func() { c.Numbers(&m.topology) })
 }
 
 // code codes the sender's state that the client keeps under the channel's number. streams is from

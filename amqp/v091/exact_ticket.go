@@ -9,11 +9,6 @@ import (
 	"github.com/understudy-mq/understudy/internal/ticket"
 )
 
-// ticketWorld is the optional part of world that checks tickets.
-type ticketWorld interface {
-	LoginByTicket(text, mechanism string) (user string, err error)
-}
-
 // withoutTicket separates a ticket from a client's properties, because listings show those.
 func withoutTicket(properties message.Table) (rest message.Table, text string) {
 	value, _ := properties.Get(exact.PropertyTicket)
@@ -23,8 +18,8 @@ func withoutTicket(properties message.Table) (rest message.Table, text string) {
 
 // loginByTicket returns neither a user nor an error if the client must log in as usual.
 func (r *receiver) loginByTicket(mechanism string) (user string, err error) {
-	if w, ok := r.world.(ticketWorld); ok && r.client.ticket != "" {
-		user, err = w.LoginByTicket(r.client.ticket, mechanism)
+	if r.client.ticket != "" {
+		user, err = r.world.LoginByTicket(r.client.ticket, mechanism)
 	}
 	if user == "" {
 		r.client.ticket = ""

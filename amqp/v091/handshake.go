@@ -2,6 +2,7 @@ package v091
 
 import (
 	"cmp"
+	"crypto/subtle"
 	"errors"
 	"math"
 	"slices"
@@ -64,6 +65,9 @@ func (r *receiver) serverProperties() message.Table {
 	if r.opts.Slow != nil && r.opts.Slow() {
 		properties = append(properties, message.Field{Key: exact.PropertySlow, Value: true})
 	}
+	if r.opts.DefaultVhost != "/" {
+		properties = append(properties, message.Field{Key: exact.PropertyDefaultVhost, Value: r.opts.DefaultVhost})
+	}
 	if r.opts.Deployment != nil {
 		if id := r.opts.Deployment(); id != "" {
 			properties = append(properties, message.Field{Key: exact.PropertyDeployment, Value: id})
@@ -112,13 +116,21 @@ func (r *receiver) handshake(f *wire.Frame) *fault {
 	return nil
 }
 
-// takeReach passes on a sidecar's report, and ends the connection.
+// reportPass returns the secret without which a sidecar's report is ignored, or "".
+func (r *receiver) reportPass() string {
+	if r.opts.Pass == nil {
+		return ""
+	}
+	return r.opts.Pass()
+}
+
+// takeReach passes on the report of a sidecar that has logged in before, and ends the connection.
 func (r *receiver) takeReach(f *wire.Frame) *fault {
 	var x exact.Reach
 	if !exact.Decode(f, &x) || len(x.Reached) > reach.MaxBytes {
 		return refuse(core.CodeSyntaxError, 0, "malformed report of a sidecar")
 	}
-	if r.opts.Reached != nil {
+	if x.Pass != "" && subtle.ConstantTimeCompare([]byte(x.Pass), []byte(r.reportPass())) == 1 {
 		peer, _, _ := strings.Cut(r.world.Name(), " -> ")
 		r.opts.Reached(peer, x.Client, x.Reached)
 	}
@@ -240,6 +252,9 @@ func (r *receiver) open(m *wire.ConnectionOpen) *fault {
 	if r.authErr != nil {
 		r.tellRefused(r.authErr)
 		return refusal(r.authErr, m.ID())
+	}
+	if fault := r.checkVersion(); fault != nil {
+		return fault
 	}
 	if fault := r.confineToTicket(m.VirtualHost); fault != nil {
 		return fault

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/exact"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
@@ -38,7 +39,10 @@ const earlyFrameMax = 64 << 10
 // world is the part of *endpoint.Conn that the receiver uses.
 type world interface {
 	endpoint.Opener
+	LoginByTicket(text, mechanism string) (user string, err error)
 	Refresh(secret string) error
+	Look() endpoint.Look
+	CallAPI(endpoint.APIRequest, func(endpoint.APIResponse)) (stop func())
 	Secure() bool
 	Name() string
 	Call(f func())
@@ -167,9 +171,7 @@ func (r *receiver) FrameSize(b []byte) (octets, limit int) {
 	return wire.Want(b), int(r.payloadMax()) + wire.FrameOverhead
 }
 
-var _ endpoint.SecretReceiver = (*receiver)(nil)
-
-// MayHoldSecret implements endpoint.SecretReceiver. Logins and refreshes are methods on channel 0.
+// MayHoldSecret implements endpoint.Receiver. Logins and refreshes are methods on channel 0.
 func (r *receiver) MayHoldSecret(b []byte) bool {
 	return b[0] == wire.FrameMethod && b[1] == 0 && b[2] == 0
 }
@@ -193,7 +195,8 @@ func (r *receiver) Input(b []byte) (n int) {
 			return n
 		}
 		if w > uncopiedFrameBytes {
-			if f.Type != wire.FrameBody && len(f.Payload) > frameMax && r.tunnel == nil {
+			hasData := f.Type == wire.FrameBody || (r.exact != nil && frameMethod(&f) == exact.PieceID)
+			if !hasData && len(f.Payload) > frameMax && r.tunnel == nil {
 				r.broken(fmt.Errorf("a method or content header has %d bytes; at most %d are allowed", len(f.Payload), frameMax))
 				return len(b)
 			}
@@ -379,7 +382,7 @@ func (r *receiver) closedByClient(m *wire.ConnectionClose) {
 		if r.readers.Any() { // a session that outlives the connection resumes its streams from this progress
 			r.readers.Report(true, r.session)
 		}
-		if why := r.session.Close(); why != nil {
+		if why, ok := errors.AsType[*session.Error](r.session.Close()); ok {
 			reply = brokerClose{why}
 		}
 	}

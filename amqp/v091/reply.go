@@ -66,6 +66,7 @@ func (s *sender) reply(e *session.Event, c *outChannel) {
 			s.closeChannel(e.Channel, channelClose(f))
 			return
 		}
+		s.reports.Finish(e.Channel, s.session(), s.write)
 	case entry.KindQueueDelete:
 		m = &wire.QueueDeleteOk{MessageCount: e.Messages}
 	case entry.KindQueuePurge:
@@ -81,6 +82,5 @@ func (s *sender) reply(e *session.Event, c *outChannel) {
 	s.method(e.Channel, m)
 	if e.Command == entry.KindChannelClose {
 		c.muted = true
-		s.reports.Drop(e.Channel)
 	}
 }

@@ -64,6 +64,8 @@ func (f *fakeSession) Do(cmd entry.Addressed) {
 		f.closed = append(f.closed, x.Channel)
 	}
 }
+func (f *fakeSession) Presettled() {}
+
 func (f *fakeSession) Publish(channel uint16, mandatory, inPieces bool, rec *message.Record) {
 	if f.quiet {
 		return
@@ -128,8 +130,16 @@ func (f *fakeSession) Answered() {
 	}
 }
 
-func (f *fakeSession) End()    { f.leave("end") }
-func (f *fakeSession) Detach() { f.leave("detach") }
+func (f *fakeSession) Close() error {
+	f.End()
+	return nil
+}
+
+func (f *fakeSession) Group() uint64          { return 0 }
+func (f *fakeSession) Expect([]session.Event) {}
+func (f *fakeSession) AwaitApplied() bool     { return true }
+func (f *fakeSession) End()                   { f.leave("end") }
+func (f *fakeSession) Detach()                { f.leave("detach") }
 
 func (f *fakeSession) leave(how string) {
 	if f.ended == "" {
@@ -197,6 +207,14 @@ func (g *rig) told(queue string, properties, body []byte) {
 }
 
 func (g *rig) Certified() bool { return g.cert != "" }
+
+func (g *rig) LoginByTicket(_, _ string) (string, error) { return "", nil }
+
+func (g *rig) Look() endpoint.Look { return g.opts.Look }
+
+func (g *rig) CallAPI(endpoint.APIRequest, func(endpoint.APIResponse)) (stop func()) {
+	return func() {}
+}
 
 func (g *rig) Refresh(string) error { return nil }
 

@@ -19,6 +19,7 @@ type outChannel struct {
 	// muted is set once channel.close has been sent. The channel's events are then dropped until
 	// the state machine reopens it.
 	muted     bool
+	leftOut   bool   // deliveries are left out, because the client has closed the channel and would discard them
 	confirmed uint64 // the number of the last publish confirmed since the channel was opened
 	highest   uint64 // highest tag sent to a named session
 	sent      uint64 // highest tag of a queue's delivery
@@ -132,14 +133,16 @@ func (s *sender) write() {
 	s.tellTags()
 	if s.ahead != nil {
 		if s.ahead = append(s.ahead, s.buf[s.aheadEnd:]); s.err == nil {
-			_, s.err = s.w.ReadFrom(&s.ahead)
+			var n int64
+			n, s.err = s.w.ReadFrom(&s.ahead)
+			s.reports.Wrote(int(n), s.err)
 		}
 		s.buf = s.buf[:0]
 		s.ahead = nil
 		s.aheadEnd = 0
 		s.aheadBodies = 0
 	}
-	if s.buf, s.err = endpoint.WriteOut(s.w, s.buf, s.err); s.err == nil {
+	if s.buf, s.err = s.reports.WriteOut(s.w, s.buf, s.err); s.err == nil {
 		s.traced.Written()
 	}
 }
@@ -220,9 +223,9 @@ func (s *sender) closeChannel(number uint16, m wire.Method) {
 	if c.muted {
 		return
 	}
+	s.reports.Fail(number, s.session(), s.write)
 	s.method(number, m)
 	c.muted = true
-	s.reports.Drop(number)
 }
 
 // event encodes an event of the state machine.
@@ -233,6 +236,9 @@ func (s *sender) event(e *session.Event) {
 		return
 	}
 	if c.muted && !opens(e) {
+		if e.NoAck {
+			s.reports.LeaveOut(e.Channel)
+		}
 		return
 	}
 	switch e.Kind {

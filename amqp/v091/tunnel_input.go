@@ -47,6 +47,7 @@ type tunnelInput struct {
 // tunnelMessage is a message whose first body frame has been checked.
 type tunnelMessage struct {
 	record message.Record
+	bodyAt int // where the sections of the body begin
 	check  amqp10.Body
 }
 
@@ -137,6 +138,8 @@ func (r *receiver) tunnelMethod(ch *channel, payload []byte) *fault {
 		return noMethod(&wire.Frame{Type: wire.FrameMethod, Payload: payload})
 	case id == exact.NoteID && r.exact.redo != nil:
 		return r.reinstate(ch, payload)
+	case id == exact.PieceID:
+		return r.pieceFrame(ch, args)
 	case ch.content.state != idle:
 		return ch.content.expects(idle)
 	case r.leavesOut(ch, id, args):
@@ -204,14 +207,17 @@ func (r *receiver) tunnelBody(ch *channel, piece []byte) *fault {
 		return fault
 	}
 	size := uint64(len(piece))
-	if size > a.size-a.received || r.content.bytes+size > assemblies*r.opts.MaxMessageBytes {
+	if size > a.size-a.received || (size < a.size && r.checkIncomplete(size) != nil) {
 		return refuse(core.CodeFrameError, id, "a message is longer than its header says, or too many are incomplete")
 	}
 	first, last := a.received == 0, size == a.size-a.received
+	if !last && r.hasPieces(ch.number) {
+		return errAmidPieces()
+	}
 	m := t.messages[ch.number]
 	if first {
 		var fault *fault
-		if m, fault = r.beginTunnelled(ch, piece, last); fault != nil {
+		if m, fault = r.beginTunnelled(ch, piece, last, false); fault != nil {
 			return fault
 		}
 		piece = piece[len(m.record.Sections):]
@@ -238,12 +244,12 @@ func (r *receiver) tunnelBody(ch *channel, piece []byte) *fault {
 }
 
 // beginTunnelled checks the sections at the start of a message, and derives its properties from them.
-func (r *receiver) beginTunnelled(ch *channel, b []byte, whole bool) (*tunnelMessage, *fault) {
+func (r *receiver) beginTunnelled(ch *channel, b []byte, whole, alone bool) (*tunnelMessage, *fault) {
 	t := r.tunnel
 	m := &t.single
 	*m = tunnelMessage{record: message.Record{Properties: m.record.Properties[:0]}}
 	var head amqp10.Head
-	if err := m.parse(b, ch.content.size, &head); err != nil {
+	if err := m.parse(b, alone, ch.content.size, &head); err != nil {
 		return nil, refuse(core.CodeSyntaxError, wire.IDBasicPublish, "malformed message in a tunnel: %v", err)
 	}
 	if head.Properties != nil {
@@ -274,11 +280,16 @@ func (r *receiver) beginTunnelled(ch *channel, b []byte, whole bool) (*tunnelMes
 	return kept, nil
 }
 
-// parse reads the start of a message of size bytes.
-func (m *tunnelMessage) parse(b []byte, size uint64, head *amqp10.Head) (err error) {
-	if err := amqp10.ParseHead(b[:min(len(b), sectionsBytesMax)], head); err != nil {
+// parse reads the start of a message of size bytes. alone says that b has nothing of the body.
+func (m *tunnelMessage) parse(b []byte, alone bool, size uint64, head *amqp10.Head) (err error) {
+	parse := amqp10.ParseHead
+	if alone {
+		parse = amqp10.ParseSections
+	}
+	if err := parse(b[:min(len(b), sectionsBytesMax)], head); err != nil {
 		return err
 	}
+	m.bodyAt = head.Body
 	at := head.Body
 	header, lone, data := amqp10.LoneData(b[at:])
 	if data {
@@ -305,6 +316,9 @@ func (r *receiver) publishTunnelled(ch *channel, rec *message.Record) {
 	rec.RoutingKey = a.names[a.exchange:key]
 	var duplicates exact.Duplicates
 	duplicates.Code(exact.Decoder(a.names[key:]))
+	if duplicates.Presettled {
+		r.session.Presettled()
+	}
 	if t.Part != "" && len(duplicates.ID) > 0 {
 		r.session.PublishKnown(ch.number, a.inPieces, rec, duplicates.ID, duplicates.First)
 	} else {

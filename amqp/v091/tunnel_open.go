@@ -9,7 +9,6 @@ import (
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/ticket"
 	"github.com/understudy-mq/understudy/session"
 )
@@ -43,7 +42,6 @@ func (r *receiver) describeTunnel(a *session.Attach, about *endpoint.Info) *faul
 	if a.Exact == nil {
 		return refuse(core.CodeSyntaxError, 0, "a tunnel needs a hello")
 	}
-	a.Level = feature.AMQP10.Level()
 	a.Client = &session.Client{Links: true}
 	a.Exact.Reauthorized = func() {
 		if t.granted.Swap(false) {

@@ -59,7 +59,7 @@ func (s *sender) tunnelMessage(x *exact.Event, e *session.Event, c *outChannel) 
 	parts, err := s.load(e)
 	if err != nil {
 		s.traced.Logger(s.log, e).Error("cannot read a message", "channel", e.Channel, "number", e.Number, "error", err)
-		s.reports.ReadFailed(s.session(), err)
+		endpoint.ReadFailed(s.session(), err)
 		s.shared.Closing.Store(true)
 		s.closeFor(&session.Error{Code: core.CodeInternalError,
 			Text: fmt.Sprintf("cannot read message %d: see the node's log", e.Number)}, true)
@@ -91,7 +91,7 @@ func (s *sender) tunnelMessage(x *exact.Event, e *session.Event, c *outChannel) 
 	if e.Kind == core.EffectDelivered && !endpoint.OfStream(e.Tag) {
 		c.sent = max(c.sent, e.Tag)
 		if e.NoAck || e.Windowed {
-			s.reports.Add(e)
+			s.reports.Add(e, len(s.buf))
 		}
 	}
 }

@@ -31,12 +31,6 @@ const (
 	streamedMax = 1000
 )
 
-// tunnelWorld is the optional part of world that a tunnel needs.
-type tunnelWorld interface {
-	Look() endpoint.Look
-	CallAPI(endpoint.APIRequest, func(endpoint.APIResponse)) (stop func())
-}
-
 // tunnelQueries is the state of a tunnel that the receiver and the sender share.
 type tunnelQueries struct {
 	vhost   string
@@ -87,11 +81,8 @@ type streamChanged uint16
 type apiAnswer struct{ answer exact.Answer }
 
 func (r *receiver) newQueries(s endpoint.Session, state *core.Resumption) *tunnelQueries {
-	x := &tunnelQueries{vhost: r.vhost, look: r.opts.Look, session: s, out: r.out, trace: r.opts.Streamed,
+	x := &tunnelQueries{vhost: r.vhost, look: r.world.Look(), session: s, out: r.out, trace: r.opts.Streamed,
 		streams: map[uint16]*tunnelStream{}, waiting: map[uint16]streamQuery{}}
-	if w, ok := r.world.(tunnelWorld); ok {
-		x.look = w.Look()
-	}
 	for _, h := range state.Channels {
 		if len(h.Consumers) > 0 && h.Consumers[0].SkippedTo > 0 {
 			if x.skipped == nil {
@@ -147,16 +138,15 @@ func (r *receiver) takeQuery(f *wire.Frame) *fault {
 
 func (r *receiver) callAPI(q *exact.Query) *fault {
 	x, id := r.tunnel.queries, q.ID
-	w, ok := r.world.(tunnelWorld)
 	switch {
-	case !ok || !strings.HasPrefix(q.Other, "/api/"):
+	case !strings.HasPrefix(q.Other, "/api/"):
 		return refuse(core.CodeCommandInvalid, 0, "the path of a tunnel's request must begin with /api/")
 	case x.callsAPI.Swap(true):
 		r.out.Notify(&exact.Answer{ID: id, Status: http.StatusTooManyRequests, Body: []byte("an earlier request is still running")})
 		return nil
 	}
 	request := endpoint.APIRequest{Method: q.Name, Path: q.Other, Body: append([]byte(nil), q.Body...)}
-	x.stopAPI = w.CallAPI(request, func(response endpoint.APIResponse) {
+	x.stopAPI = r.world.CallAPI(request, func(response endpoint.APIResponse) {
 		r.out.Notify(&apiAnswer{exact.Answer{ID: id, Status: uint32(response.Status), Body: response.Body}})
 	})
 	return nil
@@ -191,7 +181,9 @@ func (s *sender) tunnelNotice(notice any) {
 		x.queued.Add(-n.bytes)
 		switch skipped := x.skipped[n.Channel]; {
 		case n.About != exact.AboutStream:
-			s.buf = exact.Append(s.buf, x.lookUp(n))
+			if answer := x.lookUp(n); !s.shared.Closing.Load() { // a failed lookup would say that the object is missing
+				s.buf = exact.Append(s.buf, answer)
+			}
 		case n.Offset > skipped.SkippedFrom && n.Offset < skipped.SkippedTo: // it would get those messages again
 			s.buf = exact.Append(s.buf,
 				&exact.Notice{Of: exact.KindLost, Reason: "a promoted standby lacks messages that a link has read from a stream"})

@@ -15,6 +15,7 @@ type place struct {
 	selector      string // selector of the binding to the exchange
 	queue         string // name of a queue that must exist
 	declare       bool   // create the queue if it is missing
+	irregular     bool   // RabbitMQ refuses the address, so it is valid only as the name of an existing queue
 	own           bool   // the queue is created and deleted with the link, and bound to exchange if that is set
 	subscription  bool   // the queue is a durable subscription, deleted only when the client closes the link
 	lookupOnly    bool   // the client only looks the subscription up, and does not consume
@@ -31,6 +32,14 @@ type place struct {
 // they receive the responses.
 const managementAddress = "/management"
 
+// The schemes with which clients of other brokers, such as Dapr, name a topic or a queue. No escapes follow them.
+const (
+	schemeTopic = "topic://"
+	schemeQueue = "queue://"
+)
+
+const addressForms = "use /queues/NAME, /exchanges/NAME/KEY, queue://NAME or topic://KEY"
+
 // ownQueue returns a parsed link address that names a new queue for the use of one link. If exchange is not empty, the
 // queue is to be bound to it with key.
 func ownQueue(exchange, key string) place { return place{exchange: exchange, key: key, own: true} }
@@ -44,7 +53,7 @@ func (at *place) nameQueue(generated string) {
 }
 
 // targetOf parses a target address: RabbitMQ's format 2 (/exchanges/E/KEY, /queues/Q), its format 1
-// (/exchange/E/KEY, /topic/KEY, /queue/Q, /amq/queue/Q), or a bare queue name.
+// (/exchange/E/KEY, /topic/KEY, /queue/Q, /amq/queue/Q), a name with a scheme, or a bare queue name.
 func targetOf(address string) (place, *fault) {
 	kind, rest := split(address)
 	switch kind {
@@ -58,10 +67,12 @@ func targetOf(address string) (place, *fault) {
 		}
 		return p, nil
 	case "exchange":
-		exchange, key, keyed := strings.Cut(rest, "/")
-		return place{exchange: unescape(exchange), key: unescape(key), bySubject: !keyed}, nil
+		exchange, key, _ := strings.Cut(rest, "/")
+		return place{exchange: unescapeSlashes(exchange), key: unescapeSlashes(key), bySubject: key == ""}, nil
 	case "topic":
-		return place{exchange: "amq.topic", key: unescape(rest)}, nil
+		return place{exchange: "amq.topic", key: unescapeSlashes(rest)}, nil
+	case schemeTopic:
+		return place{exchange: "amq.topic", key: rest, topic: true}, nil
 	case temporaryTopics:
 		return temporaryTopic(rest), nil
 	}
@@ -79,9 +90,14 @@ func sourceOf(address string) (place, *fault) {
 		return place{management: true}, nil
 	case "exchange":
 		exchange, key, _ := strings.Cut(rest, "/")
-		return ownQueue(unescape(exchange), unescape(key)), nil
+		if exchange == "" {
+			return place{}, refuse(invalidField, "address %q names no exchange: %s", address, addressForms)
+		}
+		return ownQueue(unescapeSlashes(exchange), unescapeSlashes(key)), nil
 	case "topic":
-		return ownQueue("amq.topic", unescape(rest)), nil
+		return ownQueue("amq.topic", unescapeSlashes(rest)), nil
+	case schemeTopic:
+		return ownQueue("amq.topic", rest), nil
 	case temporaryTopics:
 		p := ownQueue(temporaryExchange, rest)
 		p.temporary = true
@@ -92,23 +108,20 @@ func sourceOf(address string) (place, *fault) {
 	return queueAt(address, kind, rest)
 }
 
-func queueAt(address, kind, rest string) (place, *fault) {
-	p := place{queue: unescape(rest)}
-	switch kind {
-	case "queues":
-	case "queue":
-		p.declare = true
-	case "amq":
-		name, ok := strings.CutPrefix(rest, "queue/")
-		if !ok {
-			return p, refuse(invalidField, "address %q is not valid: use /queues/NAME or /exchanges/NAME/KEY", address)
-		}
-		p.queue = unescape(name)
-	case "":
-		p.queue = address
-		p.declare = true
+func queueAt(address, kind, rest string) (p place, f *fault) {
+	switch existing, isExisting := strings.CutPrefix(rest, "queue/"); {
+	case kind == "queues":
+		p.queue = unescape(rest)
+	case kind == schemeQueue:
+		p = place{queue: rest, declare: true}
+	case kind == "amq" && isExisting:
+		p.queue = unescapeSlashes(existing)
+	case kind == "queue", kind == "":
+		// With a slash, the client means a topic, a subscription or another broker. A new queue would take its messages.
+		irregular := strings.Contains(rest, "/")
+		p = place{queue: unescapeSlashes(rest), declare: !irregular, irregular: irregular}
 	default:
-		return p, refuse(invalidField, "address %q is not valid: use /queues/NAME or /exchanges/NAME/KEY", address)
+		return p, refuse(invalidField, "address %q is not valid: %s", address, addressForms)
 	}
 	if p.queue == "" {
 		return p, refuse(invalidField, "address %q names no queue", address)
@@ -116,9 +129,24 @@ func queueAt(address, kind, rest string) (place, *fault) {
 	return p, nil
 }
 
-// split returns the first segment of a path and the rest. kind is "" if the address does not begin
-// with a slash.
+// resolve parses an address with targetOf or sourceOf, and refuses an irregular one that names no queue.
+func (r *receiver) resolve(address string, read func(string) (place, *fault)) (place, *fault) {
+	at, f := read(address)
+	if f == nil && at.irregular {
+		if _, exists := r.look.Queue(r.vhost, at.queue); !exists {
+			f = refuse(invalidField, "address %.255q is not valid, and no queue has that name: %s", address, addressForms)
+		}
+	}
+	return at, f
+}
+
+// split returns an address's scheme or the first segment of its path, and the rest. kind is "" for a bare name.
 func split(address string) (kind, rest string) {
+	for _, scheme := range [...]string{schemeTopic, schemeQueue} {
+		if name, ok := strings.CutPrefix(address, scheme); ok {
+			return scheme, name
+		}
+	}
 	path, isPath := strings.CutPrefix(address, "/")
 	if !isPath {
 		return "", address
@@ -137,6 +165,9 @@ func unescape(s string) string {
 	}
 	return s
 }
+
+// unescapeSlashes decodes the only escape of RabbitMQ's format 1.
+func unescapeSlashes(s string) string { return strings.ReplaceAll(s, "%2F", "/") }
 
 // textOf returns the text of an encoded address, "" for null.
 func textOf(b []byte) (string, *fault) {

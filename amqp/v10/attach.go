@@ -196,10 +196,10 @@ func (r *receiver) find(l *inLink, n node, read func(string) (place, *fault)) *f
 	case n.has(capabilityTemporaryTopic) && !strings.HasPrefix(text, "/"):
 		f = refuse(notFound, "no temporary topic %.255q: use the address that the broker gave it", text)
 	case n.has(capabilityTopic):
-		l.at, f = read(topicAddress(text))
+		l.at, f = r.resolve(topicAddress(text), read)
 		l.at.topic = true
 	default:
-		l.at, f = read(text)
+		l.at, f = r.resolve(text, read)
 	}
 	if f == nil && l.at.own && !n.dynamic {
 		l.at.nameQueue(frontend.OwnName(r.user, endpoint.RandomName()))
@@ -305,7 +305,7 @@ func (r *receiver) require(l *inLink, ref entry.Ref) {
 			r.bind(at, ref)
 		}
 	case at.temporary:
-		if r.checkTemporary(at.key) != nil { // this node's state may be behind, so the state machine decides
+		if r.checkTemporary(at.key) != nil { // the state machine refuses the link
 			r.session.Do(&entry.QueueDeclare{Ref: ref, Name: at.key, Passive: true, NoWait: true})
 		}
 	case at.subscription && !at.lookupOnly:
@@ -324,17 +324,12 @@ func (r *receiver) require(l *inLink, ref entry.Ref) {
 
 func (r *receiver) bind(at *place, ref entry.Ref) {
 	if at.exchange != "" {
-		r.session.Do(&entry.QueueBind{
-			Binding: entry.Binding{
-				Ref:         ref,
-				Destination: at.queue,
-				Source:      at.exchange,
-				Key:         at.key,
-				Arguments:   at.bindingArguments(),
-				NoWait:      true,
-			},
-		})
+		r.session.Do(&entry.QueueBind{Binding: at.binding(ref)})
 	}
+}
+
+func (at *place) binding(ref entry.Ref) entry.Binding {
+	return entry.Binding{Ref: ref, Destination: at.queue, Source: at.exchange, Key: at.key, Arguments: at.bindingArguments(), NoWait: true}
 }
 
 // detachedByClient handles a detach frame, which the client either initiates or sends in reply.

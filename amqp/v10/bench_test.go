@@ -28,6 +28,8 @@ func (silentSession) Settle(uint16, entry.Outcome, bool, uint64, uint64) {}
 func (silentSession) Progress(uint16, string, uint64)                    {}
 func (silentSession) Written(uint16, uint64) error                       { return nil }
 func (silentSession) Grant() session.Grant                               { return session.Grant{} }
+func (silentSession) AwaitApplied() bool                                 { return true }
+func (silentSession) Abandoned() bool                                    { return false }
 func (silentSession) Certified() bool                                    { return false }
 func (silentSession) Refresh(string) error                               { return nil }
 func (silentSession) Login(sasl.Credentials) (string, error)             { return "guest", nil }

@@ -7,7 +7,6 @@ import (
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -51,14 +50,4 @@ func (r *receiver) attachConnection(a session.Attach, about endpoint.Info) (endp
 func vhostRefused(err error) bool {
 	var e *session.Error
 	return errors.As(err, &e) && e.Code == core.CodeNotAllowed && !e.Named
-}
-
-// needsIdentity refuses a request that depends on feature.ClientIdentity, if the cluster lacked
-// that when the connection was opened.
-func (r *receiver) needsIdentity(request string) *fault {
-	if r.session.Grant().Identified {
-		return nil
-	}
-	return refuse(notImplemented, "%s needs feature level %d: finish the cluster's upgrade, then connect again",
-		request, feature.ClientIdentity)
 }

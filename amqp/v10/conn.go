@@ -49,6 +49,7 @@ func speak(c *endpoint.Conn, opts *endpoint.Options, begins phase) endpoint.Prot
 	r.api.call = c.CallAPI
 	r.call = func(f func(*receiver)) { c.Call(func() { f(r) }) }
 	out := newSender(c.Log(), sh, c.Session, r.call, c)
+	out.reports.Socket = c
 	out.receivedTime = opts.ReceivedTime
 	out.traced = c.Traced()
 	return endpoint.Protocol{

@@ -86,7 +86,7 @@ func (s *sender) sent(l *outLink, e *session.Event) {
 		l.browsing.advance()
 	case e.Kind == core.EffectDelivered:
 		if e.NoAck || e.Windowed {
-			s.reports.Add(e)
+			s.reports.Add(e, len(s.buf))
 		}
 		if l.acknowledges {
 			s.acknowledge(l.link, e.Tag)
@@ -116,6 +116,9 @@ func (s *sender) next(x *outSession) bool {
 			}
 			continue
 		}
+		if s.discards(h.link, &h.Event) {
+			continue
+		}
 		if h.Kind == core.EffectBrowsed {
 			if h.link.browsing.turn() {
 				return true
@@ -125,6 +128,11 @@ func (s *sender) next(x *outSession) bool {
 		}
 	}
 	return false
+}
+
+// discards reports whether a delivery returns to its queue unsent, because the client has detached its link.
+func (s *sender) discards(l *outLink, e *session.Event) bool {
+	return l.end != nil && e.NoAck && e.Kind == core.EffectDelivered && l.stream == nil && endpoint.ReturnsUnsent(s.get())
 }
 
 // start makes delivery e the message that the session is sending. It returns false if the message
@@ -177,7 +185,7 @@ func (s *sender) content(o *outgoing, last *outSectionCache) (ok bool) {
 	}
 	if err != nil {
 		s.traced.Logger(s.log, e).Error("cannot read a message", "channel", e.Channel, "number", e.Number, "error", err)
-		s.reports.ReadFailed(s.get(), err)
+		endpoint.ReadFailed(s.get(), err)
 		s.shared.Closing.Store(true)
 		s.notice(closeNotice{&wire.Close{Error: encoded(refuse(internalError, "cannot read message %d: see the node's log", e.Number))}})
 		return false

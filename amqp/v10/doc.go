@@ -31,5 +31,5 @@
 //
 // Concurrency: a Protocol is driven by its endpoint.Conn.
 //
-// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
+// Not a supported API: the exported names exist for Understudy's own use, and may change.
 package v10

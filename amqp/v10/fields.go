@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
@@ -163,7 +164,6 @@ func (r *receiver) distribute(l *inLink, source *wire.Source, stream bool) *faul
 			return refuse(notImplemented,
 				"a browser takes no message, so it has neither a priority nor a consumer timeout: leave out these link properties")
 		}
-		return r.needsIdentity("browsing a queue (distribution-mode copy)")
 	}
 	return nil
 }
@@ -197,7 +197,8 @@ func (r *receiver) readSource(l *inLink, source *wire.Source) *fault {
 	if f == nil {
 		f = l.readOutcomes(source)
 	}
-	l.acknowledges = l.presettled && (l.sizeMax > 0 || r.remote) && !at.management && !l.browses && q.Stream == nil
+	risksLoss := r.remote || (l.sizeMax > 0 && !endpoint.ReturnsUnsent(r.session.Session))
+	l.acknowledges = l.presettled && risksLoss && !at.management && !l.browses && q.Stream == nil
 	if l.acknowledges {
 		l.liftTimeout()
 	}

@@ -67,7 +67,7 @@ func (r *receiver) applyFilter(l *inLink, x amqp10.Described) (kind string, f *f
 		if l.at.noLocal = true; l.at.exchange == "" || (l.at.subscription && r.container == "") {
 			return "", refuse(notImplemented, "no-local is only for subscribers of a topic, and durable ones need a container-id")
 		}
-		return "no-local filter", r.needsIdentity("no-local")
+		return "no-local filter", nil
 	case (streamFilters[name] != "" || expression >= 0) && (l.browses || !r.mayBeStream(&l.at)):
 		return "", refuse(notImplemented, "only a stream has this filter: leave it out, or receive from a stream")
 	case streamFilters[name] != "":

@@ -13,7 +13,6 @@ import (
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -100,7 +99,7 @@ func (r *receiver) open(code wire.Code, list []byte) *fault {
 	case idle > 0 && idle < time.Second:
 		return refuse(notAllowed, "idle-time-out of %v is below 1 s", idle)
 	}
-	r.vhost = "/"
+	r.vhost = r.opts.DefaultVhost
 	r.container = x.ContainerID
 	if name, ok := strings.CutPrefix(x.Hostname, "vhost:"); ok {
 		r.vhost = name
@@ -120,12 +119,11 @@ func (r *receiver) open(code wire.Code, list []byte) *fault {
 		Properties: properties,
 		ClientID:   x.ContainerID,
 		Client:     client,
-		Level:      feature.AMQP10.Level(),
 	}, about)
 	if f != nil {
 		return f
 	}
-	r.sole = client.Sole && s.Grant().Identified
+	r.sole = client.Sole
 	_, r.remote = s.(frontend.Remote)
 	r.channels.few = r.remote && !s.Grant().Named
 	r.session = newCommands(r.shared.Commands(s))

@@ -55,8 +55,11 @@ type link struct {
 	mapped bool             // the client sent an unsettled map, and expects one in reply
 	holds  map[uint64]bool  // tags of the deliveries that a consumer still has
 
+	// With acknowledges, these are the tags of the last encoded delivery, and of the last written one
+	// that is not acknowledged yet.
+	encodedUpTo, writtenUpTo atomic.Uint64
+
 	credit    atomic.Uint64 // a consumer's cumulative credit: delivery-count plus link-credit
-	sentUpTo  atomic.Uint64 // tag of the last delivery that is to be acknowledged, or 0
 	reads     atomic.Bool   // the link consumes from a stream
 	received  atomic.Uint64 // messages received from a publisher
 	granted   atomic.Uint64 // cumulative credit granted to a publisher

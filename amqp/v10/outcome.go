@@ -60,7 +60,7 @@ func (r *receiver) settle(d delivery, how outcome) {
 		return
 	}
 	if endpoint.OfStream(d.tag) { // a stream keeps its messages, whatever the outcome
-		r.shared.readers.SettleAs(how.Outcome, d.channel, d.tag, false, false)
+		r.shared.readers.Settle(how.Outcome, d.channel, d.tag, false, false)
 		return
 	}
 	if how.remarks == "" {

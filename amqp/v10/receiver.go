@@ -2,6 +2,7 @@ package v10
 
 import (
 	"bytes"
+	"errors"
 	"log/slog"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
@@ -26,6 +27,7 @@ const (
 // world is the part of *endpoint.Conn that the receiver uses.
 type world interface {
 	endpoint.Opener
+	session.Abandoner
 	Refresh(secret string) error
 	Join(session.Attach, session.Endpoint) (endpoint.Session, error)
 }
@@ -112,9 +114,7 @@ func performativeFits(frame []byte) bool {
 // path, to recognise a token refresh.
 const addressBytes = 512
 
-var _ endpoint.SecretReceiver = (*receiver)(nil)
-
-// MayHoldSecret implements endpoint.SecretReceiver. A refresh is a message to /auth/tokens.
+// MayHoldSecret implements endpoint.Receiver. A refresh is a message to /auth/tokens.
 func (r *receiver) MayHoldSecret(b []byte) bool {
 	return r.phase == awaitInit || bytes.Contains(b[:min(len(b), addressBytes)], []byte("/auth/tokens"))
 }
@@ -173,7 +173,7 @@ func (r *receiver) Leave() {
 	r.watched = nil
 	r.api.cancel()
 	for _, l := range r.attached.byChannel {
-		r.acknowledgeSent(l)
+		r.acknowledgeUpTo(l, l.writtenUpTo.Swap(0))
 	}
 	_ = r.session.Flush() // a session that is gone has returned its deliveries
 	for _, t := range r.session.termini {
@@ -257,7 +257,7 @@ func (r *receiver) closed() {
 		}
 		_ = r.session.Flush() // the termini's commands go first; Close reports a failure
 		reply := &wire.Close{}
-		if why := r.session.Close(); why != nil {
+		if why, ok := errors.AsType[*session.Error](r.session.Close()); ok {
 			reply.Error = encoded(refusal(why))
 		}
 		r.shared.ClosedByClient.Store(true)

@@ -115,6 +115,7 @@ func (flushable) Flush() error          { return nil }
 func (flushable) FlushLater() error     { return nil }
 func (flushable) Detach()               {}
 func (flushable) Grant() session.Grant  { return session.Grant{State: core.StateResumed} }
+func (flushable) Close() error          { return nil }
 func (flushable) End()                  {}
 func (flushable) Attach(session.Attach, endpoint.Info) (endpoint.Session, error) {
 	return flushable{}, nil

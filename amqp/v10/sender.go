@@ -71,6 +71,7 @@ type sender struct {
 	traced    endpoint.Traced
 	outcomes  outcomes
 	rejected  rejection
+	encoded   []*link           // links with deliveries in buf that this side acknowledges
 	undrained []*outLink        // links whose drain must be requested again
 	calls     map[uint16]caller // by channel
 	closed    bool
@@ -141,8 +142,9 @@ func (s *sender) notice(x any) {
 }
 
 func (s *sender) write() {
-	if s.buf, s.err = endpoint.WriteOut(s.w, s.buf, s.err); s.err == nil {
+	if s.buf, s.err = s.reports.WriteOut(s.w, s.buf, s.err); s.err == nil {
 		s.traced.Written()
+		s.acknowledgeWritten()
 	}
 }
 
@@ -332,12 +334,15 @@ func (s *sender) refuse(l *outLink, f *fault) {
 // over ends a link whose channel the state machine has closed.
 func (s *sender) over(l *outLink) {
 	s.tellOutcomes()
+	if l.presettled && !l.publisher && !l.acknowledges { // deliveries may have waited for the client's window
+		s.reports.LeaveOut(l.channel)
+	}
+	s.reports.Finish(l.channel, s.get(), s.write)
 	if !l.ended && l.end != nil {
 		s.detach(l, l.end)
 	}
 	s.silence(l)
 	l.session.deliveries.forget(l.channel, func(delivery) {})
-	s.reports.Drop(l.channel)
 	delete(s.links, l.channel)
 	delete(l.session.links, l.channel)
 	if l.kept != nil {

@@ -155,6 +155,9 @@ func (r *receiver) dropLinks(s *inSession) {
 // channel number.
 func (r *receiver) drop(s *inSession, l *inLink) {
 	r.attached.remove(l)
+	if a := &l.message; a.in != nil && a.pieces { // they stay on the transaction's channel
+		a.in.rollbackCause = "a link has been detached amid one of its messages"
+	}
 	r.forget(&l.message)
 	r.shared.Channels.Add(-1)
 	if l.at.coordinator {
@@ -190,7 +193,7 @@ func (s *inSession) untold(channel uint16) outcome {
 
 // settleByDefault applies the source's default outcome to a link's unsettled deliveries.
 func (r *receiver) settleByDefault(s *inSession, l *inLink) {
-	r.acknowledgeSent(l)
+	r.acknowledgeUpTo(l, l.encodedUpTo.Swap(0)) // the client may have read a write that has not returned yet
 	if l.reads.Load() {
 		delete(s.defaults, l.channel)
 	}
@@ -285,7 +288,7 @@ func (r *receiver) disposition(s *inSession, x *wire.Disposition) *fault {
 	if untold := state == nil && x.Settled; f != nil || (!terminal && !untold) {
 		return f
 	}
-	if told.declined && r.session.Grant().Identified { // Identified implies the feature level of entry.Declined
+	if told.declined {
 		told.Outcome = entry.Declined
 	}
 	if x.Settled && t == nil && terminal && told.remarks == "" && !r.shared.readers.Any() {

@@ -8,9 +8,10 @@ import (
 )
 
 // A receiver's max-message-size is checked when a message has been encoded, since only then its
-// size is known. The state machine would have dropped a pre-settled delivery by then, so such a
-// link consumes with acknowledgements, and this side acknowledges what it has sent. So does every
-// pre-settled link in a sidecar, where a delivery can wait for the client's window.
+// size is known. Before feature.UnsentDeliveriesReturn, the state machine would drop a pre-settled
+// delivery that is too large. Such a link then consumes with acknowledgements, and this side
+// acknowledges what it has sent. So does every pre-settled link in a sidecar, where a delivery can
+// wait for the client's window.
 
 // sizeUnlimited is larger than any message; some clients write "no limit" as a huge number.
 const sizeUnlimited = 1 << 30
@@ -48,21 +49,33 @@ func (l *inLink) liftTimeout() {
 	}
 }
 
-// acknowledge makes the reading goroutine acknowledge a link's deliveries up to tag on behalf of
-// the client, which received them pre-settled.
+// acknowledge records a delivery that the client gets pre-settled, and that this side acknowledges on its behalf.
 func (s *sender) acknowledge(l *link, tag uint64) {
-	if l.sentUpTo.Swap(tag) != 0 {
-		return // a call is pending
+	l.encodedUpTo.Store(tag)
+	if n := len(s.encoded); n == 0 || s.encoded[n-1] != l {
+		s.encoded = append(s.encoded, l)
 	}
-	s.call(func(r *receiver) {
-		if in := r.attached.find(l); in != nil {
-			r.acknowledgeSent(in)
-		}
-	})
 }
 
-func (r *receiver) acknowledgeSent(l *inLink) {
-	if tag := l.sentUpTo.Swap(0); tag != 0 {
+// acknowledgeWritten makes the reading goroutine acknowledge the deliveries of a successful write.
+func (s *sender) acknowledgeWritten() {
+	for _, l := range s.encoded {
+		if l.writtenUpTo.Swap(l.encodedUpTo.Load()) != 0 {
+			continue // a call is pending
+		}
+		s.call(func(r *receiver) {
+			if in := r.attached.find(l); in != nil {
+				r.acknowledgeUpTo(in, l.writtenUpTo.Swap(0))
+			}
+		})
+	}
+	clear(s.encoded)
+	s.encoded = s.encoded[:0]
+}
+
+// acknowledgeUpTo acknowledges a link's deliveries up to tag, unless that is 0.
+func (r *receiver) acknowledgeUpTo(l *inLink, tag uint64) {
+	if tag != 0 {
 		r.session.Settle(l.channel, entry.Accepted|entry.Settled, true, 0, tag)
 	}
 }

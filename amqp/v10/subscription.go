@@ -28,6 +28,9 @@ const (
 	// container-id and link name. The queue's name alone is ambiguous: client "a.b" with link "c" and
 	// client "a" with link "b.c" share it.
 	argumentSubscription = "x-subscription"
+	// argumentTopic holds a hash of a durable subscription's topic and selector. Its bindings cannot show whether
+	// a client asks for another topic, because administrators change them too.
+	argumentTopic = "x-subscription-topic"
 )
 
 // digest returns 32 hex digits that identify a list of strings.
@@ -105,6 +108,7 @@ func (r *receiver) subscribe(l *inLink, ref entry.Ref) {
 		return
 	}
 	if other {
+		r.tryBinding(at, ref)
 		r.session.Do(&entry.QueueDelete{Ref: ref, Name: at.queue, IfUnused: !r.sole, NoWait: true})
 		if !validName(at.queue) {
 			at.queue = hashedName(at.queue, digest(r.container, l.name))
@@ -114,6 +118,23 @@ func (r *receiver) subscribe(l *inLink, ref entry.Ref) {
 		r.session.Do(&entry.QueueDeclare{Ref: ref, Name: at.queue, Durable: true, NoWait: true, Arguments: r.queueArguments(l)})
 	}
 	r.bind(at, ref)
+}
+
+// tryBinding fails the link if its queue cannot be bound. Otherwise a refused attach would delete the subscription.
+func (r *receiver) tryBinding(at *place, ref entry.Ref) {
+	if slices.ContainsFunc(r.look.BindingsTo(r.vhost, at.queue), at.isBinding) {
+		return
+	}
+	r.bind(at, ref)
+	r.session.Do(&entry.QueueUnbind{Binding: at.binding(ref)})
+}
+
+func (at *place) isBinding(b core.BindingInfo) bool {
+	return b.Source == at.exchange && b.Key == at.key && bytes.Equal(b.Arguments, at.bindingArguments())
+}
+
+func (at *place) topicDigest() string {
+	return digest(at.exchange, at.key, string(at.bindingArguments()))
 }
 
 // unsubscribe deletes the durable subscription of a link that its client closes. The state machine
@@ -134,6 +155,7 @@ func (r *receiver) queueArguments(l *inLink) []byte {
 	var t message.Table
 	if l.at.subscription {
 		t = append(t, message.Field{Key: argumentSubscription, Value: digest(r.container, l.name)})
+		t = append(t, message.Field{Key: argumentTopic, Value: l.at.topicDigest()})
 	} else if r.session.Grant().Named {
 		t = append(t, message.Field{Key: argumentSubscription, Value: digest(l.at.queue)})
 	}
@@ -149,11 +171,19 @@ func (r *receiver) queueArguments(l *inLink) []byte {
 // isOther reports whether the existing subscription has a different topic, selector or noLocal. JMS
 // requires that subscribing then replaces it.
 func (r *receiver) isOther(at *place) bool {
-	if q, ok := r.look.Queue(r.vhost, at.queue); ok && at.noLocal != (queueArgument(q.Arguments, core.ArgumentNoLocal) != "") {
+	q, ok := r.look.Queue(r.vhost, at.queue)
+	if ok && at.noLocal != (queueArgument(q.Arguments, core.ArgumentNoLocal) != "") {
 		return true
 	}
+	if topic := queueArgument(q.Arguments, argumentTopic); topic != "" {
+		return topic != at.topicDigest()
+	}
+	// An earlier release has made the queue. It took the same address for another key, if that had escapes or a scheme.
 	bindings := r.look.BindingsTo(r.vhost, at.queue)
 	return len(bindings) > 0 && !slices.ContainsFunc(bindings, func(b core.BindingInfo) bool {
-		return b.Source == at.exchange && b.Key == at.key && bytes.Equal(b.Arguments, at.bindingArguments())
+		if b.Key == unescape(at.key) || b.Key == schemeTopic+at.key {
+			b.Key = at.key
+		}
+		return at.isBinding(b)
 	})
 }

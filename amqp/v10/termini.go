@@ -6,11 +6,11 @@ import (
 	"math"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/frontend"
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -65,10 +65,7 @@ func (t *terminus) Closed(why *session.Error) {
 func (t *terminus) Ending() bool { return t.of.shared.Closing.Load() }
 
 // Abandoned implements session.Abandoner. A client that only suspends the link fails no delivery.
-func (t *terminus) Abandoned() bool {
-	conn, ok := t.of.world.(session.Abandoner)
-	return ok && t.lost && conn.Abandoned()
-}
+func (t *terminus) Abandoned() bool { return t.lost && t.of.world.Abandoned() }
 
 // commands routes each command to the connection's session or, if its channel belongs to a
 // resumable link, to that link's own named session.
@@ -104,6 +101,17 @@ func (c *commands) sessionOf(channel uint16) *endpoint.Commands {
 	return c.Commands
 }
 
+// remoteOf returns the session in a sidecar that has a channel, and the channel's number there. It prepares that session
+// for a command.
+func (c *commands) remoteOf(channel uint16) (_ frontend.Remote, number uint16) {
+	own := c.Commands
+	if t := c.of(channel); t != nil {
+		own, channel = t.Commands, terminusChannel
+	}
+	own.Hurry()
+	return own.Session.(frontend.Remote), channel
+}
+
 // notePublish records that a publish on a channel is about to be encoded.
 func (c *commands) notePublish(channel uint16) {
 	if len(c.termini) > 0 {
@@ -118,7 +126,7 @@ func (c *commands) awaitPublishes(channel uint16) bool {
 		if other == c.sessionOf(channel) {
 			continue
 		}
-		if s, ok := other.Session.(interface{ AwaitApplied() bool }); ok && !s.AwaitApplied() {
+		if !other.Session.AwaitApplied() {
 			return false
 		}
 		delete(c.publishers, other)
@@ -223,7 +231,6 @@ func (r *receiver) keep(l *inLink, x, answer *wire.Attach) *fault {
 		User:     r.user,
 		ClientID: r.container,
 		Client:   client,
-		Level:    feature.AMQP10.Level(),
 		Part:     &session.Part{Key: key, Expiry: l.keeps},
 	}, t)
 	if err != nil {

@@ -2,8 +2,6 @@ package v10
 
 import (
 	"bytes"
-	"net/url"
-	"strings"
 
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
@@ -22,10 +20,10 @@ func temporaryTopic(name string) place {
 
 // topicAddress returns the address that a JMS client means by the name of a topic.
 func topicAddress(name string) string {
-	if strings.HasPrefix(name, "/") {
+	if kind, _ := split(name); kind != "" {
 		return name
 	}
-	return "/topic/" + url.PathEscape(name)
+	return schemeTopic + name
 }
 
 // keyDestination is the annotation in which a JMS client gives the type of a message's destination.

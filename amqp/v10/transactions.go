@@ -25,9 +25,10 @@ const remarksBytesMax = 1 << 20
 // settlements wait here. Both take effect atomically at the discharge.
 type transaction struct {
 	channel       uint16
-	by            *inLink // the coordinator link that declared the transaction
-	assembling    *inLink // the link whose incomplete message has pieces on the channel
-	remarksBytes  int     // total size of the annotations in settles
+	by            *inLink            // the coordinator link that declared the transaction
+	assembling    *inLink            // the link whose incomplete message has pieces on the channel
+	incomplete    map[*assembly]bool // its messages whose last frame has not arrived
+	remarksBytes  int                // total size of the annotations in settles
 	settles       []pendingSettle
 	ending        *ending
 	accepts       []byte // the encoded transactional state that accepts a message
@@ -92,7 +93,7 @@ func (r *receiver) declare(l *inLink, delivery uint32) *fault {
 	}
 	r.declared++
 	id := binary.BigEndian.AppendUint32(nil, r.declared)
-	t := &transaction{channel: channel, by: l, ending: &ending{}}
+	t := &transaction{channel: channel, by: l, incomplete: map[*assembly]bool{}, ending: &ending{}}
 	t.accepts = wire.Append(nil, &wire.TransactionalState{TransactionID: id, Outcome: accepted})
 	if l.declared == nil {
 		l.declared = map[string]*transaction{}
@@ -119,6 +120,9 @@ func (r *receiver) discharge(t *transaction, end *ending) {
 	}
 	if t.rollbackCause == "" && slices.ContainsFunc(t.settles, r.isStale) {
 		t.rollbackCause = "a link with a delivery of the transaction has been detached: retry the transaction"
+	}
+	if len(t.incomplete) > 0 && t.rollbackCause == "" { // the cause also keeps their rest from the channel, which is reused
+		t.rollbackCause = "one of its messages is incomplete: send the last frame before the commit"
 	}
 	end.why = t.rollbackCause
 	r.out.Notify(endingNotice{t.ending, end})

@@ -18,6 +18,9 @@ import (
 // gatheredMax bounds what the unfinished messages of one connection hold, in octets.
 const gatheredMax = 64 << 20
 
+// gatheredInSidecar is the memory from which a connection in a sidecar passes on pieces of any size.
+const gatheredInSidecar = 1 << 20
+
 // assembly is a message that comes in several frames.
 type assembly struct {
 	under    bool // a message is in progress
@@ -66,12 +69,22 @@ func (r *receiver) checkSize(l *inLink) *fault {
 // account updates the connection's count of memory for an incomplete message.
 func (r *receiver) account(a *assembly) {
 	held := cap(a.rest) + len(a.sections)
-	r.gathered += held - a.held
+	r.gather(held - a.held)
 	a.held = held
 }
 
+func (r *receiver) gather(bytes int) {
+	r.gathered += bytes
+	if bytes != 0 && r.opts.Gathered != nil {
+		r.opts.Gathered(bytes)
+	}
+}
+
 func (r *receiver) forget(a *assembly) {
-	r.gathered -= a.held
+	r.gather(-a.held)
+	if a.in != nil {
+		delete(a.in.incomplete, a)
+	}
 	*a = assembly{}
 }
 
@@ -161,7 +174,7 @@ func (r *receiver) content(s *inSession, l *inLink, x *wire.Transfer, payload []
 		rest = a.rest
 	}
 	if x.More && len(a.rest) < session.PieceBytes {
-		return nil
+		return r.passEarly(l)
 	}
 	if l.at.management {
 		rest = inOrder(rest)
@@ -184,6 +197,9 @@ func (r *receiver) first(l *inLink, x *wire.Transfer) *fault {
 	}
 	t, _, f := r.inTransaction(x.State)
 	l.message = assembly{under: true, id: x.DeliveryID.Value, in: t, resumed: x.Resume}
+	if t != nil && x.More {
+		t.incomplete[&l.message] = true
+	}
 	if l.at.byTo || l.kept != nil {
 		l.message.tag = slices.Clone(x.DeliveryTag)
 	}
@@ -203,15 +219,9 @@ func (r *receiver) submit(s *inSession, l *inLink, b []byte, whole bool) *fault 
 		}
 	}
 	for (!whole && len(b) >= session.PieceBytes) || len(b) > session.PieceBytes {
-		if err := a.check.Take(b[:session.PieceBytes]); err != nil {
-			return malformed(err)
+		if f := r.submitPiece(l, b[:session.PieceBytes]); f != nil {
+			return f
 		}
-		if a.in == nil || a.in.takesPiece(l) {
-			r.awaitMemory(l)
-			r.session.Fragment(l.on(), b[:session.PieceBytes])
-		}
-		a.size += session.PieceBytes
-		a.pieces = true
 		b = b[session.PieceBytes:]
 	}
 	if whole {
@@ -222,15 +232,54 @@ func (r *receiver) submit(s *inSession, l *inLink, b []byte, whole bool) *fault 
 	return nil
 }
 
-// awaitMemory waits until a sidecar has room for a link's message. Only a data section says how large that will be.
-func (r *receiver) awaitMemory(l *inLink) {
-	if remote, ok := r.session.sessionOf(l.on()).Session.(frontend.Remote); ok {
+// submitPiece passes a piece of a link's message to the session.
+func (r *receiver) submitPiece(l *inLink, piece []byte) *fault {
+	a := &l.message
+	if err := a.check.Take(piece); err != nil {
+		return malformed(err)
+	}
+	switch {
+	case a.in != nil && !a.in.takesPiece(l):
+	case r.remote:
 		size := r.opts.MaxMessageBytes
-		if a := &l.message; a.lone > a.size {
+		if a.lone > a.size { // only a data section says how large the message will be
 			size = min(size, a.lone)
 		}
-		remote.Reserve(size)
+		remote, channel := r.session.remoteOf(l.on())
+		remote.Piece(channel, frontend.Piece{Lead: a.sections[a.head.Body:], Data: piece, Before: a.size, Rest: size - a.size})
+	default:
+		r.session.Fragment(l.on(), piece)
 	}
+	a.size += uint64(len(piece))
+	a.pieces = true
+	return nil
+}
+
+// passEarly passes on less than a full piece, if many messages are incomplete in a sidecar. Its memory would otherwise
+// grow with the number of links. A transaction takes the pieces of only one message at a time.
+func (r *receiver) passEarly(l *inLink) *fault {
+	a := &l.message
+	if !r.remote || r.gathered < gatheredInSidecar || len(a.rest) <= len(a.sections) || a.in != nil || l.at.management || l.at.coordinator {
+		return nil
+	}
+	if remote, channel := r.session.remoteOf(l.on()); !remote.TakesPieces(channel) {
+		return nil
+	}
+	b := a.rest
+	if !a.begun {
+		const dataHeadBytesMax = 16
+		var h amqp10.Head
+		if amqp10.ParseHead(b, &h) != nil || len(b)-h.Body < h.Body+dataHeadBytesMax { // more input, or the last, decides
+			return nil
+		}
+		var f *fault
+		if b, f = a.begin(b, true); f != nil {
+			return f
+		}
+	}
+	a.rest = nil
+	r.account(a)
+	return r.submitPiece(l, b)
 }
 
 // begin parses the sections before the body, and returns the body's bytes in b. If keep is set it
@@ -326,7 +375,11 @@ func (r *receiver) publish(l *inLink) *fault {
 	switch {
 	case a.in != nil && a.in.rollbackCause != "": // its channel can have the pieces of another message
 	case a.sum != nil:
-		r.session.of(l.channel).PublishKnown(terminusChannel, a.pieces, &r.record, a.identity(), !a.resumed)
+		t := r.session.of(l.channel)
+		if a.settled {
+			t.Presettled()
+		}
+		t.PublishKnown(terminusChannel, a.pieces, &r.record, a.identity(), !a.resumed)
 	default:
 		if a.settled {
 			r.session.Presettled()
@@ -346,7 +399,7 @@ func (r *receiver) destination(to []byte, topic bool) (at place, f *fault) {
 		if topic {
 			address = topicAddress(address)
 		}
-		at, f = targetOf(address)
+		at, f = r.resolve(address, targetOf)
 		at.topic = at.topic || topic
 	}
 	switch {

@@ -35,7 +35,7 @@ func (x *outSession) free() bool {
 // hold queues a delivery or a flow reply in its session, and sends as much as the window allows.
 func (s *sender) hold(l *outLink, question *creditQuestion, e *session.Event) {
 	x := l.session
-	if l.ended {
+	if l.ended || s.discards(l, e) {
 		return
 	}
 	if question == nil && x.free() {

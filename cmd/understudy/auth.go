@@ -26,13 +26,16 @@ const authInputBytesMax = 512 << 10
 
 func authCommand() *cobra.Command {
 	return group("auth", "Configure OAuth 2 and LDAP, and explain logins", explainLogin(), setRules(), showRules(),
-		alias("clear", deleteRules()))
+		deleteRules())
 }
 
 func readAuthInput(from io.Reader) ([]byte, error) {
 	raw, err := io.ReadAll(io.LimitReader(from, authInputBytesMax+1))
 	if err == nil && len(raw) > authInputBytesMax {
 		err = fmt.Errorf("the input has more than %d bytes: check it", authInputBytesMax)
+	}
+	if err := textfile.Check(raw); err != nil {
+		return nil, err
 	}
 	return raw, err
 }

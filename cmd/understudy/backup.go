@@ -341,13 +341,15 @@ func verify(ctx context.Context, out io.Writer, list []*backup.Backup, replay, a
 		faults, err := b.Check(ctx, console.Progress(os.Stderr, b.ID))
 		if err == nil && len(faults) == 0 && replay {
 			o := nodeOptions(config.Default(), stderrLogger("warn"))
-			if err = offline.TryRestore(ctx, b, o, console.Progress(os.Stderr, "replaying "+b.ID)); err != nil && ctx.Err() == nil {
+			if err := offline.TryRestore(ctx, b, o, console.Progress(os.Stderr, "replaying "+b.ID)); err != nil {
 				faults = append(faults, backup.Fault{Backup: b.ID, File: b.ID, What: err.Error()})
-				err = nil
 			}
 		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
 		if err != nil {
-			return err
+			faults = append(faults, backup.Fault{Backup: b.ID, File: b.ID, What: backup.CannotRead + err.Error()})
 		}
 		wrong += len(faults)
 		all = append(all, verified{b, append([]backup.Fault{}, faults...)})

@@ -54,7 +54,7 @@ uses the AWS variables, profile or role of its own host, not those of this comma
   understudy backup set --to /mnt/backups/mq --every 6h --keep 28 --point-in-time=false`
 	f := cmd.Flags()
 	f.StringVar(&plan.To, "to", "", "s3://BUCKET/PATH, or a directory that all nodes share")
-	f.IntVar(&plan.Keep, "keep", plan.Keep, "number of backups to keep once a new one is verified; 0 keeps all")
+	f.IntVar(&plan.Keep, "keep", plan.Keep, "number of intervals of --every for which backups are kept; 0 keeps all")
 	f.StringVar(&every, "every", "1d", "interval at which a new backup begins, with a snapshot")
 	f.StringVar(&verifyEvery, "verify-every", "1d", "interval at which all backups are read and verified")
 	f.BoolVar(&plan.PointInTime, "point-in-time", plan.PointInTime, "also store every change between the snapshots")
@@ -120,7 +120,7 @@ func showBackup(c *client, _ []string) error {
 		schedule += ", and every change"
 	}
 	line(true, "State", s.State)
-	line(s.State == api.BackupPaused, "Reason", "this cluster was restored: run understudy backup set again")
+	line(s.State == api.BackupPaused, "Reason", api.HeldReason)
 	line(s.Progress != "", "Progress", s.Progress)
 	line(s.Node != "", "Node", s.Node)
 	line(true, "Destination", p.To)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/text/units"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/bench"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
@@ -50,6 +51,7 @@ To measure latency, give a --rate that the broker sustains. Latency then counts 
 		b.URL = *url
 		b.Status = reporterFor(cmd)
 		b.Traffic.AckEvery = 1
+		b.Traffic.Configure = bridge.Configure
 		if err := validateBench(&b, *size); err != nil {
 			return console.Usage(err)
 		}

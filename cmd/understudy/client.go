@@ -103,7 +103,7 @@ func (c *client) attach(cmd *cobra.Command) {
 	c.Progress = cmd.ErrOrStderr()
 	c.Status = reporterFor(cmd)
 	c.Pinned = contextOf(cmd) != ""
-	c.verbose = isVerbose(cmd)
+	c.verbose, _ = cmd.Flags().GetBool("verbose") // false for a command without the flag
 	c.Fallback = imageSocket(cmd)
 }
 
@@ -126,16 +126,6 @@ func imageSocket(cmd *cobra.Command) *adminclient.Client {
 func withVerbose(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().BoolP("verbose", "v", false, "print the full tables, with internals and exact numbers")
 	return cmd
-}
-
-// isVerbose reports whether a command prints its full tables. Scripts for earlier releases read
-// their columns, so full tables are the default under a former name, and for status without a
-// terminal.
-func isVerbose(cmd *cobra.Command) bool {
-	if f := cmd.Flags().Lookup("verbose"); f != nil && f.Changed {
-		return f.Value.String() == "true"
-	}
-	return (cmd.HasParent() && cmd.Parent().Hidden) || (cmd.CommandPath() == "understudy status" && !isTerminal(cmd.OutOrStdout()))
 }
 
 // result prints a command's result: as JSON with --json, and otherwise as formatted text.

@@ -18,7 +18,7 @@ func TestAnInterruptedCommandSaysThatItMayHaveWorked(t *testing.T) {
 	}))
 	defer s.Close()
 	defer close(over)
-	cmd := program(t, "link", "switchover", "--admin-url", s.URL)
+	cmd := program(t, "standby", "switchover", "--admin-url", s.URL)
 	var text bytes.Buffer
 	cmd.Stderr = &text
 	if err := cmd.Start(); err != nil {

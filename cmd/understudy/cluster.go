@@ -37,7 +37,9 @@ func statusCommand() *cobra.Command {
 			if err := c.Fetch("/api/groups", &s.Groups); err != nil {
 				return err
 			}
-			s.Protection = c.protection()
+			if s.Protection, err = c.protection(); err != nil {
+				return err
+			}
 			if c.json {
 				return json.NewEncoder(c.out).Encode(s)
 			}
@@ -68,11 +70,11 @@ func printStatus(c *client, cluster *api.Cluster, protection *api.Protection, s 
 		fmt.Fprintf(c.out, "role: %s; this node %s; %d of %d voters reachable\n", s.Role, serves, s.Quorum.Reachable, s.Quorum.Voters)
 	}
 	printReplication(c, s)
-	if len(s.Replication) > 0 || (protection != nil && protection.LastPromotion != "") {
+	if len(s.Replication) > 0 || protection.LastPromotion != "" {
 		c.printProtection(protection, s.Failover)
 		c.printCost(protection)
 	}
-	fmt.Fprintf(c.out, "last good backup: %s\n", backupAge(cluster.BackupAge))
+	c.printLastBackup(cluster.BackupAge)
 	printHistoryReach(c, s)
 	printCapacity(c, s, "memory", func(x *api.Capacity) *api.ResourceUse { return x.Memory })
 	printCapacity(c, s, "disk", func(x *api.Capacity) *api.ResourceUse { return x.Disk })
@@ -155,7 +157,7 @@ func nodesCommand() *cobra.Command {
 		addMember(),
 		verb("promote ID", "Make a learner a voter, once it has caught up", cobra.ExactArgs(1),
 			memberVerb(http.MethodPost, "/promote")),
-		alias("remove", removeMember()), drainMember(), replaceMember(),
+		removeMember(), drainMember(), replaceMember(),
 		verb("transfer-leader GROUP ID", "Make a node the leader of a Raft group", cobra.ExactArgs(2), transferLeader),
 	)
 }

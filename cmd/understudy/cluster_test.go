@@ -9,7 +9,7 @@ import (
 
 func TestTheStatusNamesTheSitesAndTheLongestHistory(t *testing.T) {
 	var out strings.Builder
-	printStatus(&client{out: &out}, &api.Cluster{ID: "c"}, nil, &api.Status{
+	printStatus(&client{out: &out}, &api.Cluster{ID: "c"}, &api.Protection{}, &api.Status{
 		Site:        "london",
 		Replication: []api.Replication{{Name: "standby-1", Site: "paris", Role: api.RoleStandby}},
 		Nodes: []api.NodeStatus{

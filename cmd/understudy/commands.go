@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -72,6 +74,7 @@ func helpSections() []helpSection {
 			failoverCommand(),
 			backupCommand(),
 			restoreCommand(),
+			goLiveCommand(),
 			recoverCommand(),
 		}},
 		{"Move from RabbitMQ", []*cobra.Command{
@@ -93,10 +96,9 @@ func addCommands(root *cobra.Command) {
 		root.AddCommand(s.commands...)
 	}
 	root.AddCommand(versionCommand())
-
-	link := formerName("link", standbyCommand())
-	link.AddCommand(group("failover", "Manage automatic failover between two sites", automaticFailoverCommands()...))
-	root.AddCommand(link, formerName("members", nodesCommand()))
+	if slices.Equal(os.Args[1:], previousDrillChild) {
+		root.AddCommand(group(previousDrillChild[0], "", drillCommand()))
+	}
 
 	standard := (&cobra.Command{}).UsageFunc()
 	root.SetUsageFunc(func(cmd *cobra.Command) error {
@@ -128,14 +130,6 @@ About this program:
   version         Print the version
   completion      Print a completion script for a shell
 `
-}
-
-// formerName gives a command the name that earlier releases used, and hides it from the help.
-func formerName(name string, cmd *cobra.Command) *cobra.Command {
-	cmd.Long = fmt.Sprintf("%s.\n\nThis is the former name of \"understudy %s\". It keeps working.", cmd.Short, cmd.Name())
-	cmd.Use = name
-	cmd.Hidden = true
-	return cmd
 }
 
 // alias lets a command also be called by another name, which the help does not show.

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -59,8 +60,8 @@ func wantFailure(t *testing.T, line, says string) {
 func TestTheHelpBeginsWithServeAndHasEveryCommand(t *testing.T) {
 	help := wantSuccess(t, "--help", "[flags] Get started: serve ")
 	for _, cmd := range root().Commands() {
-		if listed := strings.Contains(help, cmd.Name()+" "+cmd.Short); listed == cmd.Hidden && cmd.Name() != "version" {
-			t.Errorf("%s: helpSections must have exactly the commands that are not hidden", cmd.Name())
+		if !strings.Contains(help, cmd.Name()+" "+cmd.Short) && cmd.Name() != "version" {
+			t.Errorf("helpSections lacks %s", cmd.Name())
 		}
 	}
 }
@@ -74,21 +75,21 @@ func TestEveryKindOfObjectHasShowAndDelete(t *testing.T) {
 		if has("add", "set", "close", "forget") && !has("delete") && cmd.Name() != "groups" { // Raft groups cannot be deleted
 			t.Errorf("%s has no delete", cmd.CommandPath())
 		}
-		if synonyms[cmd.Name()] == "delete" {
+		if slices.Contains(strings.Fields(synonyms["delete"]), cmd.Name()) {
 			t.Errorf("%s must be named delete", cmd.CommandPath())
 		}
 	}
 }
 
-func TestTheManualAndTheHelpUseNoFormerName(t *testing.T) {
-	former := regexp.MustCompile(`understudy (link|members|failover (promote|plan|status)|\w+ (clear|remove))([^\w-]|$)`)
+func TestTheManualAndTheHelpUseNoRemovedName(t *testing.T) {
+	removed := regexp.MustCompile(`understudy (link|members|failover (promote|plan|status)|\w+ (clear|remove))([^\w-]|$)`)
 	texts := manual.Pages(t)
 	for _, cmd := range allCommands(root()) {
 		texts[cmd.CommandPath()] = cmd.Long + cmd.Example
 	}
 	for name, text := range texts {
-		if found := former.FindString(text); found != "" {
-			t.Errorf("%s has the former name %q", name, found)
+		if found := removed.FindString(text); found != "" {
+			t.Errorf("%s has the removed name %q", name, found)
 		}
 	}
 }
@@ -96,11 +97,6 @@ func TestTheManualAndTheHelpUseNoFormerName(t *testing.T) {
 func TestTheHelpShowsOneSpellingOfEachCommand(t *testing.T) {
 	paths := map[string]string{} // by description
 	for _, cmd := range allCommands(root())[1:] {
-		hidden := cmd.Hidden
-		cmd.VisitParents(func(parent *cobra.Command) { hidden = hidden || parent.Hidden })
-		if hidden {
-			continue
-		}
 		if other, found := paths[cmd.Short]; found {
 			t.Errorf("the help shows both %s and %s", other, cmd.CommandPath())
 		}
@@ -113,49 +109,39 @@ func TestTheHelpShowsOneSpellingOfEachCommand(t *testing.T) {
 
 func TestAWrongGuessLeadsToTheCommand(t *testing.T) {
 	for line, want := range map[string]string{
-		"cluster status":          "status or nodes",
-		"cluster status --json":   "status or nodes",
-		"backup restore --from x": "understudy restore or understudy vhosts restore",
-		"switchover":              "understudy standby switchover",
-		"failback":                "understudy standby rejoin",
-		"standby failover":        "understudy failover",
-		"list queues":             "understudy queues list",
-		"add_user bob":            "understudy users add",
-		"node list":               "nodes",
-		"queues rm q":             "delete",
-		"policies create":         "set",
-		"users describe bob":      "show",
-		"stnadby":                 "standby",
+		"cluster status":        "nodes or status",
+		"cluster status --json": "nodes or status",
+		"switchover":            "standby",
+		"failback":              "standby",
+		"node list":             "nodes",
+		"queues rm q":           "delete",
+		"policies create":       "set",
+		"users describe bob":    "show",
+		"stnadby":               "standby",
 	} {
 		wantFailure(t, line, "did you mean "+want+"?")
 	}
 }
 
-func TestFormerNamesSendTheSameRequests(t *testing.T) {
-	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.WriteHeader(http.StatusConflict)
-		_ = json.NewEncoder(w).Encode(api.Error{Reason: r.Method + " " + r.URL.Path})
-	}))
-	defer node.Close()
-	for request, lines := range map[string][]string{
-		"POST /api/link/promote":              {"link promote", "standby promote", "failover promote"},
-		"GET /api/link":                       {"link status", "standby status", "failover status", "failover show"},
-		"/api/link/failover":                  {"link failover pause", "failover pause"},
-		"DELETE /api/link/readers/x":          {"link forget x", "standby forget x", "standby delete x"},
-		"POST /api/cluster/members/2/promote": {"members promote 2", "nodes promote 2"},
-		"DELETE /api/cluster/members/2":       {"members remove 2", "nodes delete 2"},
-		"DELETE /api/parameters/shovel/v/s":   {"parameters clear shovel s --vhost v", "parameters delete shovel s --vhost v"},
+func TestRemovedNamesAreUnknown(t *testing.T) {
+	for _, line := range []string{
+		"link status", "link drill", "members list", "failover status", "failover plan", "failover promote", "nodes remove 2",
+		"auth clear", "parameters clear shovel s", "permissions clear u", "permissions topic clear u",
+		"migrate start --allow-auto-delete", "serve --prometheus :15692",
 	} {
-		for _, line := range lines {
-			wantFailure(t, line+" --admin-url "+node.URL, request)
-		}
+		wantFailure(t, line, "unknown ")
 	}
-	t.Setenv("UNDERSTUDY_ADMIN_URL", node.URL)
-	wantSuccess(t, "failover", "nothing is changed")
-	wantSuccess(t, "link failover", "Manage automatic failover")
 }
 
-func TestShortTablesHaveUnitsAndFormerNamesKeepTheirColumns(t *testing.T) {
+func TestANodeOfThePreviousReleaseCanStartTheCopyOfADrill(t *testing.T) {
+	for _, args := range [][]string{drillChild, previousDrillChild} {
+		if _, text, _ := run(t, args...); !strings.Contains(text, "standard input has no plan") {
+			t.Errorf("%v without input: %s", args, text)
+		}
+	}
+}
+
+func TestShortTablesHaveUnitsAndFullOnesExactNumbers(t *testing.T) {
 	answers := map[string]any{
 		"/api/status": api.Status{Verdict: api.VerdictOK, Replication: []api.Replication{{Role: api.RolePrimary, Name: "paris"}}},
 		"/api/link": api.Link{
@@ -173,11 +159,11 @@ func TestShortTablesHaveUnitsAndFormerNamesKeepTheirColumns(t *testing.T) {
 	for _, says := range []string{"primary: paris", "replicating 2.0 s unknown", "3.0 GiB unknown"} {
 		wantSuccess(t, "standby status", says)
 	}
-	wantSuccess(t, "standby status --verbose", wantSuccess(t, "link status", "3221225472 -1"))
+	wantSuccess(t, "standby status --verbose", "3221225472 -1")
 	wantSuccess(t, "nodes list", "voter running")
-	wantSuccess(t, "nodes list -v", wantSuccess(t, "members list", "voter true running"))
-	wantSuccess(t, "status", "TERM APPLIED FINGERPRINT")
-	wantSuccess(t, "status --verbose=no", "1 of 3 Raft groups are running and have a leader GROUP PROBLEM 1 this node knows no leader 2 damaged")
+	wantSuccess(t, "nodes list -v", "voter true running")
+	wantSuccess(t, "status -v", "TERM APPLIED FINGERPRINT")
+	wantSuccess(t, "status", "1 of 3 Raft groups are running and have a leader GROUP PROBLEM 1 this node knows no leader 2 damaged")
 }
 
 func TestShowPrintsAnObjectOrSaysThatItIsMissing(t *testing.T) {

@@ -13,9 +13,11 @@ import (
 	"slices"
 	"strings"
 
+	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/contexts"
 )
@@ -101,8 +103,12 @@ func (c *client) completeContext(saved *contexts.Context) (err error) {
 	if err := c.Fetch("/api/overview", &overview); err != nil {
 		return fmt.Errorf("the context was not saved: %w", err)
 	}
-	if saved.AMQPURL = cmp.Or(saved.AMQPURL, reportedBroker(c.URL, &overview)); saved.AMQPURL == "" {
+	switch reported := reportedBroker(c.URL, &overview); {
+	case saved.AMQPURL != "":
+	case reported == "":
 		warn(c.Progress, []string{"the node reports no suitable AMQP port to this user: to publish and consume, repeat this command with --amqp-url"})
+	case !strings.Contains(saved.AdminURL, ","): // otherwise each command finds the node that serves clients
+		saved.AMQPURL = reported
 	}
 	return nil
 }
@@ -112,10 +118,14 @@ func normalizeBroker(saved *contexts.Context) error {
 	if saved.AMQPURL == "" {
 		return nil
 	}
-	u, err := url.Parse(saved.AMQPURL)
-	if err != nil || (u.Scheme != "amqp" && u.Scheme != "amqps") || u.Hostname() == "" || strings.Trim(u.Path, "/") != "" {
-		return console.Usagef("--amqp-url: expected amqp://HOST:PORT or amqps://HOST:PORT; each command selects its vhost with --vhost")
+	var settings amqp.Config
+	if _, err := bridge.Configure(saved.AMQPURL, &settings); err != nil {
+		return console.Usagef("--amqp-url: %w", err)
 	}
+	if settings.Vhost != "/" {
+		return console.Usagef("--amqp-url must name no vhost: each command selects its own with --vhost")
+	}
+	u, _ := url.Parse(saved.AMQPURL) // it is valid
 	if password, _ := u.User.Password(); u.User != nil && u.User.Username()+":"+password != saved.User {
 		return console.Usagef("--amqp-url has another login than --user, and a context has only one: remove it from the URL")
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/spf13/pflag"
@@ -14,7 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs/certstest"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/contexts"
-	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/ctl"
+	"github.com/understudy-mq/understudy/internal/loopback"
 )
 
 // useContextFile gives a test a file of contexts of its own, and returns its path.
@@ -136,7 +138,7 @@ func TestASavedLoginIsNotRedirectedOrSentWithoutTLS(t *testing.T) {
 	wantFailure(t, "queues list", "redirects to")
 	wantFailure(t, "context set b --admin-url "+node.URL, "redirects to")
 	wantFailure(t, "support-bundle --also "+other.URL, "--also needs --user")
-	wantFailure(t, "get q", "no AMQP address")
+	wantFailure(t, "get q", "redirects to")
 	if got := reportedBroker("https://node", &api.Overview{Listeners: []api.Listener{{Protocol: "amqp", Port: 5672}}}); got != "" {
 		t.Errorf("a login for HTTPS would go to %s", got)
 	}
@@ -153,4 +155,68 @@ func TestAnExposedOrDamagedFileOfContextsIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantFailure(t, "context list", "chmod 600")
+}
+
+func TestEveryCommandFollowsTheNodeThatServesClients(t *testing.T) {
+	useContextFile(t)
+	s := serveNode(t)
+	var switchedOver atomic.Bool
+	former := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case !switchedOver.Load():
+			fmt.Fprint(w, `{"node":"n","listeners":[{"node":"n","protocol":"amqp","port":`+r.Host[strings.LastIndex(r.Host, ":")+1:]+`}]}`)
+		case r.URL.Path != "/api/whoami":
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	}))
+	defer former.Close()
+	both := former.URL + "," + s.admin
+	wantSuccess(t, "users add ann p@ss:/ administrator --admin-url "+s.admin, "")
+	wantSuccess(t, "context set sites --user ann:p@ss:/ --admin-url "+both, "")
+	switchedOver.Store(true)
+	wantSuccess(t, "vhosts add shop", "")
+	wantSuccess(t, "queues add q --vhost shop", "")
+	for _, source := range []string{"the context", "the variables"} {
+		if source == "the variables" {
+			wantSuccess(t, "context delete sites", "")
+			t.Setenv("UNDERSTUDY_ADMIN_URL", both)
+			t.Setenv("UNDERSTUDY_USER", "ann:p@ss:/")
+		}
+		for _, reader := range []string{"get q", "consume q --count 1"} {
+			wantSuccess(t, "publish q hello --vhost shop", "")
+			wantSuccess(t, reader+" --vhost shop", "hello")
+		}
+		wantFailure(t, "bench --vhost missing", "530 NOT_ALLOWED")
+		for command, want := range map[string]int{"list_queues -p shop": 0, "stop_app --context sites": 64, "ping --context none": 64} {
+			var out strings.Builder
+			p := ctl.Process{Stdout: &out, Stderr: &out, Getenv: os.Getenv, UsesContext: true}
+			if code := ctl.Run(t.Context(), p, strings.Fields(command)); code != want {
+				t.Errorf("with %s, ctl %s exits with %d: %s", source, command, code, &out)
+			}
+		}
+	}
+
+	wantSuccess(t, "users limits set ann max-channels 7", "")
+	wantSuccess(t, "vhosts limits set shop max-queues 1", "")
+	wantSuccess(t, "users limits list", "ann max-channels=7")
+	wantSuccess(t, "vhosts limits show shop", "shop max-queues=1")
+	wantFailure(t, "queues add second --vhost shop", "limit")
+	wantFailure(t, "users limits set ann max-queues 1", "")
+	wantFailure(t, "vhosts limits show missing", "")
+	wantSuccess(t, "vhosts limits delete shop max-queues", "")
+	wantSuccess(t, "queues add second --vhost shop", "")
+}
+
+func TestEachOptionOfABrokersURLIsHonouredOrRefused(t *testing.T) {
+	useContextFile(t)
+	s := serveNode(t)
+	wantSuccess(t, "queues add q --admin-url "+s.admin, "")
+	for _, end := range []string{"/", "%2F?heartbeat=0&frame_max=8192&auth_mechanism=amqplain"} {
+		wantSuccess(t, "publish q hello --amqp-url "+strings.Replace(s.amqp, ":guest@", "@", 1)+end, "")
+	}
+	for _, option := range []string{"vhost=shop", "amqp.vhost=shop", "hostname=vhost:shop", "verify=verify_peer"} {
+		for _, command := range []string{"publish q x", "get q", "consume q", "bench", "context set c --admin-url " + s.admin} {
+			wantFailure(t, command+" --amqp-url "+s.amqp+"?"+option, "the options for this URI are")
+		}
+	}
 }

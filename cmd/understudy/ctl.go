@@ -16,7 +16,9 @@ func ctlCommand() *cobra.Command {
 		Use: "ctl COMMAND", Short: "Run a command of rabbitmqctl or another of RabbitMQ's tools; a symlink with the tool's name does the same",
 		DisableFlagParsing: true,
 		Run: func(cmd *cobra.Command, args []string) {
-			os.Exit(ctl.Run(cmd.Context(), toolProcess("understudy ctl"), args))
+			p := toolProcess("understudy ctl")
+			p.UsesContext = true
+			os.Exit(ctl.Run(cmd.Context(), p, args))
 		},
 	}
 	cmd.SetHelpFunc(func(cmd *cobra.Command, _ []string) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/internal/loopback"
 )
 
 func TestCtlChecksAnotherNodeWithItsCookieAndChangesNothingThere(t *testing.T) {

@@ -89,6 +89,9 @@ func showDelayed() *cobra.Command {
 				return fmt.Errorf("no delayed message has the handle %s: see understudy messages find", args[0])
 			}
 			raw, err := json.Marshal(page.Messages[0])
-			return cmp.Or(err, c.printObject(raw))
+			if err != nil {
+				return err
+			}
+			return c.printObject(raw)
 		})
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"net"
@@ -56,7 +55,10 @@ the OpenTelemetry spans that the nodes exported; --otlp-endpoint also sends them
 
 // runPair starts a local pair, or acts on a running one.
 func runPair(ctx context.Context, out io.Writer, action, listen, control string) error {
-	if err := cmp.Or(completeLoopback("--listen", &listen), completeLoopback("--control", &control)); err != nil {
+	if err := completeLoopback("--listen", &listen); err != nil {
+		return err
+	}
+	if err := completeLoopback("--control", &control); err != nil {
 		return err
 	}
 	if action == "start" {

@@ -4,7 +4,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
+	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,10 +24,13 @@ func deploymentCommand() *cobra.Command {
 a directory for each host, and the files of the sidecars, the command line and Prometheus. The command
 contacts no host.
 
-Run it again with the whole description to add a host or to renew the certificates. It keeps the secrets.
-The directory has the CA's key and the first password: keep it private, and keep a copy.`,
+The flags create or change DIRECTORY/deployment.yaml, which has no secrets. Edit that file, and run the
+command again without flags. It shows what changes on each host, renews the certificates, and keeps the
+secrets. The directory has the CA's key, the first password, and backup.key, without which no backup can
+be restored. Keep it private, and keep a copy away from the sites.`,
 		Example: `  understudy deployment write mq --site east=10.0.0.1,10.0.0.2,10.0.0.3 --site west=10.0.1.1,10.0.1.2,10.0.1.3 \
-      --witness etcd://10.0.2.1:2379/mq --backup-to s3://backups/mq --s3-credentials-file s3-keys`,
+      --witness etcd://10.0.2.1:2379/mq --backup-to s3://backups/mq --s3-credentials-file s3-keys
+  understudy deployment write mq --dry-run  # after a change of mq/deployment.yaml`,
 		Args: arguments(cobra.ExactArgs(1)),
 	}
 	var d deployment.Description
@@ -43,25 +49,66 @@ The directory has the CA's key and the first password: keep it private, and keep
 	f.StringVar(&d.Store.CA, "s3-ca", "", "CA that verifies the S3 store (PEM; default: the system's CAs)")
 	f.StringVar(&d.Store.Credentials, "s3-credentials-file", "", "file with ACCESS_KEY:SECRET_KEY for the S3 store")
 	asJSON := f.Bool("json", false, "print the result as JSON")
+	dryRun := f.Bool("dry-run", false, "show the changes, and write nothing")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		result, err := deployment.Write(args[0], d, time.Now())
+		if !f.Changed("namespace") {
+			d.Namespace = ""
+		}
+		plan, err := deployment.Prepare(args[0], d, time.Now())
+		if err != nil {
+			return err
+		}
+		out := cmd.OutOrStdout()
+		if !*asJSON && (plan.Renewed || *dryRun) {
+			printChanges(out, plan.Changes)
+		}
+		if !*dryRun {
+			err = plan.Write()
+		}
 		switch {
 		case err != nil:
 			return err
 		case *asJSON:
-			return json.NewEncoder(cmd.OutOrStdout()).Encode(result)
+			return json.NewEncoder(out).Encode(plan.Result)
+		case *dryRun:
+			return nil
 		}
-		return printDeployment(cmd.OutOrStdout(), result)
+		return printDeployment(out, plan.Result)
 	}
 	return group("deployment", "Write the files of a protected deployment from its host names", cmd)
 }
 
+func printChanges(out io.Writer, changes []deployment.Change) {
+	fmt.Fprintln(out, "changes since the last write:")
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	for _, c := range changes {
+		fmt.Fprintf(table, "  %s\t%s\t%s\n", c.Target, c.Action, strings.Join(c.Names, ", "))
+	}
+	_ = table.Flush() // the next write reports a closed output
+}
+
+// nextSteps says how to carry out the actions of changes, in their order.
+var nextSteps = [][2]string{
+	{deployment.Reload, "run at each site: understudy settings reload"},
+	{deployment.Restart, "restart what is marked so, and the nodes one at a time, as in docs/operate.md"},
+	{deployment.Start, "start what is new, as in docs/declared.md"},
+	{deployment.Remove, "retire the nodes of the removed hosts, as in docs/operate.md"},
+}
+
 func printDeployment(out io.Writer, r deployment.Result) error {
-	next := "install them, as in docs/declared.md, or docs/install.md for Kubernetes"
-	if r.Renewed {
-		next = "install them again. The secrets are unchanged, and new certificates need no restart"
+	next := []string{"install them, as in docs/declared.md, or docs/install.md for Kubernetes"}
+	if !r.Renewed {
+		next[0] += ". Keep a copy of backup.key: no backup can be restored without it"
+	}
+	for _, step := range nextSteps {
+		if r.Renewed && slices.ContainsFunc(r.Changes, func(c deployment.Change) bool { return c.Action == step[0] }) {
+			next = append(next, step[1])
+		}
+	}
+	for _, secret := range slices.Sorted(maps.Keys(r.Rotating)) {
+		next = append(next, deployment.AfterStep(secret, r.Rotating[secret]))
 	}
 	_, err := fmt.Fprintf(out, "wrote %s, with %s\nthe certificates expire on %s\nnext: %s\n",
-		console.Cell(r.Directory), strings.Join(r.Targets, ", "), r.Expires.Format(time.DateOnly), next)
+		console.Cell(r.Directory), strings.Join(r.Targets, ", "), r.Expires.Format(time.DateOnly), strings.Join(next, "\nthen: "))
 	return err
 }

@@ -6,7 +6,7 @@
 // Guarantees: results go to standard output, as a table or, with --json, as JSON. Warnings and
 // progress go to standard error. A failure prints an error there and exits with 2 for wrong
 // settings or usage, and with 1 otherwise. A table keeps its columns in later releases; new ones
-// are added last. On a terminal, status prints a summary instead of its full tables.
+// are added last.
 //
 // Not guaranteed: the wording of sentences and the width of columns. Scripts should use --json.
 //

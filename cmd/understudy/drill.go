@@ -19,7 +19,10 @@ import (
 )
 
 // drillChild has the arguments of the child process that runs a copy of the standby during a drill.
-var drillChild = []string{"link", "drill", "--child"}
+var drillChild = []string{"standby", "drill", "--child"}
+
+// previousDrillChild has those of a node of 0.7.0. It starts this program, once that is installed in its place.
+var previousDrillChild = []string{"link", "drill", "--child"}
 
 func drillCommand() *cobra.Command {
 	var keep time.Duration

@@ -14,12 +14,7 @@ import (
 )
 
 func failoverCommand() *cobra.Command {
-	// Earlier releases also documented these subcommands of standby here.
-	former := []*cobra.Command{replicationStatusCommand(), linkPlan(), promoteCommand()}
-	cmd := group("failover", "Manage automatic failover to the standby", append(automaticFailoverCommands(), former...)...)
-	for _, sub := range former {
-		sub.Hidden = true // only now, because group gives the alias show to a visible status
-	}
+	cmd := group("failover", "Manage automatic failover to the standby", automaticFailoverCommands()...)
 	cmd.Long = `Manage automatic failover to the standby. Without a subcommand, nothing is changed. "understudy standby status" shows
 its state.
 
@@ -132,8 +127,9 @@ func removeStandbyCommand() *cobra.Command {
 turned off, the other site's keys and all invitations are revoked, confirms stop waiting for it, also in vhosts with a
 link-confirm policy, and its log is no longer retained. A standby that uses a token keeps it until you remove it from the file.
 
-Without --force, the command refuses while the other site is connected, could still take over, or is a former primary that
-is not known to be fenced. With --force, nothing can fence that site, so both sites confirm messages if it ever serves.`
+Without --force, the command refuses while the other site is connected, could still take over or be promoted without
+--force, or is a former primary that is not known to be fenced.
+With --force, nothing can fence that site, so both sites confirm messages if it ever serves.`
 	cmd.Flags().BoolVar(&force, "force", false, "also remove a site that may still serve clients; it can then no longer be fenced")
 	return cmd
 }
@@ -172,7 +168,8 @@ func (c *client) changeFailover(verb string, change api.FailoverChange) error {
 func (c *client) lastingGap(f *api.Failover) (p *api.Protection) {
 	const tries, pause = 20, 250 * time.Millisecond
 	for try := 0; f.Protected && try < tries; try++ {
-		if p = c.protection(); p == nil || p.Protected {
+		var err error
+		if p, err = c.protection(); err != nil || p.Protected {
 			return nil
 		}
 		time.Sleep(pause)
@@ -180,13 +177,11 @@ func (c *client) lastingGap(f *api.Failover) (p *api.Protection) {
 	return p
 }
 
-// printFailover prints whether the loss of the primary would lose anything, if failover is on.
+// printFailover prints whether the loss of the primary would lose anything.
 func (c *client) printFailover(f *api.Failover) {
-	switch {
-	case f == nil:
-	case f.Protected:
+	if f.Protected {
 		fmt.Fprintln(c.out, "protected: "+console.Cell(f.Summary))
-	default:
+	} else {
 		fmt.Fprintf(c.out, "not protected since %s: %s\n", console.Time(f.Since), console.Cell(f.Summary))
 	}
 }

@@ -36,6 +36,11 @@ func (x *migrationFlags) add(cmd *cobra.Command) {
 	_ = cmd.MarkFlagRequired("from")
 }
 
+func (x *migrationFlags) addAccept(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&x.Accept, "accept-not-carried", "",
+		"regular expression for the whole names of the queues and exchanges to migrate although 'migrate check' lists them as not carried")
+}
+
 // rabbitMQ checks the flags, and returns the broker that they name.
 func (x *migrationFlags) rabbitMQ(c *client) (migrate.Peer, error) {
 	broker, err := bridge.ParseBroker(x.From, nil)
@@ -92,7 +97,7 @@ func followCommand() *cobra.Command {
 		}
 		return follow(c, &migrate.Follow{
 			From: there, To: peerAt(here, c.Client), Put: c.Put,
-			Queues: x.Queues, Prefetch: max(x.Prefetch, 1), Finish: finish, Poll: followPoll, Calm: migration.CalmFor,
+			Queues: x.Queues, Accept: x.Accept, Prefetch: max(x.Prefetch, 1), Finish: finish, Poll: followPoll, Calm: migration.CalmFor,
 			Note: func(text string) { fmt.Fprintln(os.Stderr, console.Cell(text)) },
 		})
 	})
@@ -106,7 +111,9 @@ With --finish, queues without consumers move too. The command exits with 0 only 
 broker in --from have been empty, with no client connected, for a minute.`
 	cmd.Example = `  understudy migrate follow --from amqp://USER:PASSWORD@rabbit.example.com
   understudy migrate follow --from amqp://USER:PASSWORD@rabbit.example.com --finish`
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error { return findBroker(cmd) }
 	x.add(cmd)
+	x.addAccept(cmd)
 	cmd.Flags().StringVar(&to, "to", "amqp://guest:guest@127.0.0.1", "AMQP URI of this cluster, with an administrator's credentials")
 	cmd.Flags().BoolVar(&finish, "finish", false, "move all remaining messages, and exit once RabbitMQ can be stopped")
 	return cmd

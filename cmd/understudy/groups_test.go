@@ -20,8 +20,8 @@ func TestMistakesInCommandsOfPlacementAreFoundBeforeAnyRequest(t *testing.T) {
 		"groups add 5000":                       "not a number of groups",
 		"groups add 2 --total 6":                "either COUNT or --total",
 		"groups balance maybe":                  "neither on nor off",
-		"members drain two":                     "not a node id",
-		"members replace 2 2=127.0.0.1:7400":    "an id that the cluster has never had",
+		"nodes drain two":                       "not a node id",
+		"nodes replace 2 2=127.0.0.1:7400":      "an id that the cluster has never had",
 		"recover --group 1":                     "add --force",
 		"recover --group 1 --force-new-cluster": "cannot be combined",
 	} {

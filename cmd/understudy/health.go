@@ -46,8 +46,15 @@ func healthCommand() *cobra.Command {
 func preStopCommand() *cobra.Command {
 	var service string
 	var timeout time.Duration
+	var now bool
 	cmd := verb("pre-stop", "Wait until a node can stop without a loss of quorum; for shutdown hooks", cobra.NoArgs,
 		func(c *client, _ []string) error {
+			if now {
+				if err := adminclient.EndWaits(); err != nil {
+					return err
+				}
+				return c.result(map[string]bool{"ended": true}, "the wait has ended, and the node can stop")
+			}
 			ctx, cancel := context.WithTimeout(context.Background(), timeout)
 			defer cancel()
 			reason, err := c.AwaitSafeStop(ctx, service)
@@ -62,6 +69,7 @@ preStop hook, so that an update does not stop a second node while one is down. I
 The wait also ends if the node has not been ready for 30 seconds, or if the DNS name in --service no
 longer exists because the whole cluster is being removed. The exit code is 1 after --timeout.`
 	cmd.Flags().DurationVar(&timeout, "timeout", time.Hour, "maximum time to wait")
+	cmd.Flags().BoolVar(&now, "now", false, "end the wait of the pre-stop in this container; the cluster may lose its quorum")
 	cmd.Flags().StringVar(&service, "service", "", "DNS name of the cluster; stop waiting when it no longer exists")
 	return cmd
 }

@@ -27,7 +27,8 @@ func inviteCommand() *cobra.Command {
 each node of the second site with its usual settings, an empty data directory and --pair-file FILE.
 
 The nodes of both sites make their own keys and pin each other's; nothing is restarted here. The
-invitation admits one cluster. Until then it is a secret: its holder can read all data.`
+invitation admits one cluster. Until then it is a secret: its holder can read all data.
+To replace a paired site, first remove it with understudy standby unpair.`
 	cmd.Example = "  understudy standby invite > invitation"
 	cmd.Flags().DurationVar(&valid, "valid", time.Hour, "time within which the second site's nodes must start, such as 30m or 24h")
 	return cmd

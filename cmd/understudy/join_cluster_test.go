@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
-	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/internal/loopback"
 )
 
 // serveWithCookie starts a single node with RabbitMQ's configuration, and returns it with its name.

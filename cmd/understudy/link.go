@@ -34,7 +34,6 @@ func replicationStatusCommand() *cobra.Command {
 
 func promoteCommand() *cobra.Command {
 	var cmd *cobra.Command
-	yes := false
 	force := false
 	other := ""
 	cmd = verb("promote", "Fail over: make this standby the primary, without its former primary", cobra.NoArgs,
@@ -46,33 +45,38 @@ func promoteCommand() *cobra.Command {
 				}
 				return c.promote("/api/link/promote?force=true", nil)
 			}
-			if !yes && isTerminal(cmd.InOrStdin()) && isTerminal(c.out) {
-				if err := c.confirmPromotion(cmd.InOrStdin()); err != nil {
-					return err
-				}
-			}
 			return c.promote("/api/link/promote", nil)
 		})
 	cmd.Long = `Make this standby the primary, permanently. Use it when the primary is lost. If the primary is running, use
-understudy standby switchover, which loses nothing; on a terminal, this command then asks for the primary's name first.
+understudy standby switchover, which loses nothing.
+
+Without --force, it refuses while the primary answers, and whenever this standby cannot be sure that it has every
+confirmed message. With --force, those that it lacks are lost, and a primary that still runs may confirm too.
 
 Run it against any node of the standby; repeating it is safe. It returns once clients are served, and reports what may be
 missing. The former primary is fenced as soon as it is reachable.
 
 With --force it also revives a fenced former primary, after the cluster that replaced it is permanently lost. It first
 states what that loses, as understudy standby plan does.`
-	forceFlags(cmd, &force, &other, "promote although automatic failover does not allow it, or revive a fenced cluster; confirmed messages may be lost")
-	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt that appears if the primary is still running")
+	forceFlags(cmd, &force, &other, "promote although that is not known to be safe, or revive a fenced cluster; confirmed messages may be lost")
+	cmd.Flags().Bool("yes", false, "has no effect")
 	return cmd
 }
 
 func forgetCommand() *cobra.Command {
+	var force bool
 	cmd := verb("forget NAME", "Stop retaining the log for a standby or backup that is permanently gone", cobra.ExactArgs(1),
 		func(c *client, args []string) error {
-			return c.Delete("/api/link/readers/" + url.PathEscape(args[0]))
+			path := "/api/link/readers/" + url.PathEscape(args[0])
+			if force {
+				path += "?force=true"
+			}
+			c.stateRisk(force, "also forgets a standby for which confirms wait. If it is ever promoted, both sites may confirm messages")
+			return c.Delete(path)
 		})
 	cmd.Long = `Stop retaining the log for a standby, a backup or a former primary that is permanently gone, and end its problems.
 Run it on the primary, with a name from understudy standby status. If the reader returns, it may need a new initial snapshot.`
+	cmd.Flags().BoolVar(&force, "force", false, "also forget a standby for which confirms wait; if it is promoted, both sites may confirm")
 	return cmd
 }
 
@@ -158,7 +162,10 @@ func linkStatus(c *client, _ []string) error {
 	if i := slices.IndexFunc(s.Replication, func(r api.Replication) bool { return r.Role == api.RolePrimary }); i >= 0 && !c.verbose {
 		l.Source = cmp.Or(s.Replication[i].Site, s.Replication[i].Name, l.Source) // the name that the plan and the problems use
 	}
-	protection := c.protection()
+	protection, err := c.protection()
+	if err != nil {
+		return err
+	}
 	c.printProtection(protection, l.Failover)
 	fmt.Fprintf(c.out, "%s, generation %d", l.Role, max(l.Generation, l.SourceGeneration))
 	step := ""
@@ -180,7 +187,7 @@ func linkStatus(c *client, _ []string) error {
 	}
 	printReplication(c, &s)
 	c.printCost(protection)
-	c.printLastBackup(protection)
+	c.printLastBackup(protection.BackupAge)
 	c.printVerdict(&s)
 	if err := printSites(c, l.Roster); err != nil {
 		return err
@@ -272,17 +279,17 @@ func linkPlan() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			protection := c.protection()
+			protection, err := c.protection()
+			if err != nil {
+				return err
+			}
 			c.printProtection(protection, p.Failover)
 			printPlan(c, &p)
-			if protection != nil && p.Loss != nil && slices.ContainsFunc(protection.Vhosts, isUnbounded) {
+			if p.Loss != nil && slices.ContainsFunc(protection.Vhosts, isUnbounded) {
 				fmt.Fprintln(c.out, "  That does not bound the loss in fragmented vhosts, whose older messages may be on their way between fragments.")
 			}
-			if protection == nil {
-				c.printConnections(p.Connections)
-			}
 			c.printCost(protection)
-			c.printLastBackup(protection)
+			c.printLastBackup(protection.BackupAge)
 			c.printVerdict(&s)
 			if !c.verbose {
 				return lossSummary(c, &p)

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"fmt"
+	"encoding/json"
 	"maps"
 	"slices"
 
@@ -27,52 +27,54 @@ func modeCommand() *cobra.Command {
 				keys[api.ModeSites] = sites
 			}
 			switch {
-			case len(keys) > 0 && (len(args) == 0 || args[0] == "default"):
-				return console.Usagef("--sites, --on-loss and --max-lag need a MODE: sync, bounded or async")
-			case len(args) == 0:
+			case len(args) == 0 && len(keys) == 0:
 				return c.listModes()
+			case len(args) == 0 && len(keys) == 1 && len(sites) > 0:
+				return c.setMode("", keys)
+			case len(args) == 0, len(keys) > 0 && args[0] == "default":
+				return console.Usagef("--on-loss and --max-lag need a MODE: sync, bounded or async. The MODE default takes no flag")
+			case !slices.Contains([]string{"sync", "bounded", "async", "default"}, args[0]):
+				return console.Usagef("MODE must be sync, bounded, async or default")
 			}
 			return c.setMode(args[0], keys)
 		})
 	cmd.Long = `Without MODE, show each vhost's replication mode, and the mode that is in force now.
 
 MODE is sync, bounded, async or default. Set it at the primary. It applies to all present and future vhosts that have no
-link-confirm policy, once a standby has caught up. The default is async, or sync with automatic failover.`
+link-confirm policy, once a standby has caught up. The default is sync. --sites without MODE keeps the present mode.`
 	cmd.Flags().StringVar(&onLoss, "on-loss", "", "while the standby is unreachable: block (the default), or degrade(TIME) to continue alone")
 	cmd.Flags().StringVar(&maxLag, "max-lag", "", "the replication lag that blocks publishers; 5s by default")
 	cmd.Flags().StringSliceVar(&sites, "sites", nil, "the site-name of each site that may be the synchronous standby; any by default")
 	return cmd
 }
 
+// setMode stores a mode with its other keys. An empty mode keeps those stored keys that are not given.
 func (c *client) setMode(mode string, keys map[string]any) error {
-	if !slices.Contains([]string{"sync", "bounded", "async", "default"}, mode) {
-		return console.Usagef("MODE must be sync, bounded, async or default")
-	}
-	// A node of an older release would store the parameter, and ignore it.
-	if err := c.Fetch(modesPath, new([]api.VhostMode)); err != nil {
-		return fmt.Errorf("cannot read the replication modes, which needs a node newer than 0.6.0: %w", err)
-	}
-	if mode == "default" {
-		return c.clearMode()
-	}
 	if sites, ok := keys[api.ModeSites].([]string); ok {
 		if err := c.checkSites(sites); err != nil {
 			return err
 		}
 	}
-	keys["link-confirm"] = mode
-	return c.Put(modeParameterPath, map[string]any{"value": keys})
-}
-
-func (c *client) clearMode() error {
+	if mode != "" && mode != "default" {
+		keys["link-confirm"] = mode
+		return c.Put(modeParameterPath, map[string]any{"value": keys})
+	}
 	var globals []api.GlobalParameter
 	if err := c.Fetch("/api/global-parameters", &globals); err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(globals, func(p api.GlobalParameter) bool { return p.Name == api.ModeParameter }) {
+	stored := map[string]any{}
+	if i := slices.IndexFunc(globals, func(p api.GlobalParameter) bool { return p.Name == api.ModeParameter }); i >= 0 {
+		if mode == "default" {
+			return c.Delete(modeParameterPath)
+		}
+		_ = json.Unmarshal(globals[i].Value, &stored) // the node has checked it
+	}
+	if mode == "default" {
 		return nil
 	}
-	return c.Delete(modeParameterPath)
+	maps.Copy(stored, keys)
+	return c.Put(modeParameterPath, map[string]any{"value": stored})
 }
 
 func (c *client) listModes() error {
@@ -80,7 +82,7 @@ func (c *client) listModes() error {
 	if printed, err := c.get(modesPath, &modes); err != nil || printed {
 		return err
 	}
-	return table(c.out, []string{"VHOST", "MODE", "IN FORCE", "POLICY", "WAITS FOR"}, rowsOf(modes, func(m api.VhostMode) []any {
-		return []any{m.Vhost, m.Mode, m.InForce, m.Policy, m.Standby}
+	return table(c.out, []string{"VHOST", "MODE", "IN FORCE", "ON LOSS", "POLICY", "WAITS FOR"}, rowsOf(modes, func(m api.VhostMode) []any {
+		return []any{m.Vhost, m.Mode, m.InForce, m.OnLoss, m.Policy, m.Standby}
 	}))
 }

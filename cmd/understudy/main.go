@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/keyring"
@@ -94,9 +95,7 @@ func prepare(cmd *cobra.Command, args []string) error {
 	if err := keepPipedFlags(cmd); err != nil {
 		return err
 	}
-	if f := cmd.Flags().Lookup("link-token-file"); f != nil {
-		warn(cmd.ErrOrStderr(), config.TokenWarnings(f.Name, f.Value.String()))
-	}
+	cmd.Flags().VisitAll(func(f *pflag.Flag) { warn(cmd.ErrOrStderr(), config.SecretFileWarnings(f)) })
 	return nil
 }
 

@@ -23,7 +23,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/process"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/amqpclient"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/contexts"
-	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/internal/loopback"
 )
 
 // Environment variables of a child process. asProgram makes the test binary run main, and openFiles
@@ -117,14 +117,14 @@ func TestFailuresAreOneLineAndANonZeroExit(t *testing.T) {
 		{[]string{"consume", "q", "--count", "-1"}, 2, "--count"},
 		{[]string{"consume", "q", "--prefetch", "70000"}, 2, "--prefetch"},
 		{[]string{"fingerprint", "--at", "1=2"}, 2, "--data"},
-		{[]string{"link", "lost-tail"}, 2, "--data"},
-		{[]string{"link", "switchover", "--drain-timeout", "-1"}, 2, "--drain-timeout: the drain time is -1 seconds"},
-		{[]string{"link", "switchover", "--drain-timeout", "NaN"}, 2, "--drain-timeout"},
-		{[]string{"link", "switchover", "--drain-timeout", "1e9"}, 2, "from 0 to 100"},
-		{[]string{"members", "add", "2"}, 2, "ID=HOST:PORT"},
-		{[]string{"members", "promote", "x"}, 2, "not a node id"},
-		{[]string{"members", "transfer-leader", "x", "1"}, 2, "not the number of a Raft group"},
-		{[]string{"members", "frobnicate"}, 2, "unknown subcommand"},
+		{[]string{"standby", "lost-tail"}, 2, "--data"},
+		{[]string{"standby", "switchover", "--drain-timeout", "-1"}, 2, "--drain-timeout: the drain time is -1 seconds"},
+		{[]string{"standby", "switchover", "--drain-timeout", "NaN"}, 2, "--drain-timeout"},
+		{[]string{"standby", "switchover", "--drain-timeout", "1e9"}, 2, "from 0 to 100"},
+		{[]string{"nodes", "add", "2"}, 2, "ID=HOST:PORT"},
+		{[]string{"nodes", "promote", "x"}, 2, "not a node id"},
+		{[]string{"nodes", "transfer-leader", "x", "1"}, 2, "not the number of a Raft group"},
+		{[]string{"nodes", "frobnicate"}, 2, "unknown subcommand"},
 		{[]string{"policies", "set", "p", "x", "max-length=1"}, 2, "JSON object"},
 		{[]string{"publish", "q", "x", "--amqp-url", "amqp://" + nobody + "/"}, 1, "connect"},
 		{[]string{"recover", "--data", "/no/such/folder"}, 2, "--force-new-cluster"},
@@ -153,8 +153,8 @@ func TestCommandsForAStoppedNodeCreateNothingAtAMisspelledPath(t *testing.T) {
 		{"dump-log"},
 		{"recover", "--force-new-cluster"},
 		{"fingerprint", "--at", "1=2"},
-		{"link", "lost-tail"},
-		{"link", "rejoin", "--source", "127.0.0.1:1", "--link-token-file", "/no/such/file"},
+		{"standby", "lost-tail"},
+		{"standby", "rejoin", "--source", "127.0.0.1:1", "--link-token-file", "/no/such/file"},
 	} {
 		_, text, code := run(t, append(args, "--data", misspelled)...)
 		if code != exitFailure || !strings.Contains(text, misspelled+" is not the data directory of a node") {
@@ -366,7 +366,7 @@ func TestCommandsWorkOnARunningNode(t *testing.T) {
 		{[]string{"get", "q", "--amqp-url", s.amqp}, ""},
 		{append([]string{"status"}, admin...), "voter"},
 		{append([]string{"status", "--json"}, admin...), `"groups":[{"group":0`},
-		{append([]string{"members", "list"}, admin...), "NODE  ADDRESS"},
+		{append([]string{"nodes", "list"}, admin...), "NODE  ADDRESS"},
 		{append([]string{"health", "live"}, admin...), "ok\n"},
 		{append([]string{"health", "ready", "--json"}, admin...), `{"status":"ok"}`},
 		{append([]string{"health", "may-stop", "--user", "nobody:x"}, admin...), "ok\n"},
@@ -401,7 +401,7 @@ func TestCommandsWorkOnARunningNode(t *testing.T) {
 	}{
 		{[]string{"publish", "nowhere", "x", "--amqp-url", s.amqp}, "NO_ROUTE"},
 		{[]string{"get", "nowhere", "--amqp-url", s.amqp}, "NOT_FOUND"},
-		{append([]string{"members", "remove", "7"}, admin...), "not a member"},
+		{append([]string{"nodes", "delete", "7"}, admin...), "not a member"},
 		{append([]string{"connections", "close", "nobody"}, admin...), "404 not found: /api/connections/nobody does not exist"},
 		{append([]string{"policies", "set", "p", "(", `{"max-length":3}`}, admin...), "pattern of policy"},
 		{append([]string{"policies", "delete", "p"}, admin...), "404"},

@@ -37,7 +37,9 @@ func TestTheManualHasEverySetting(t *testing.T) {
 			fmt.Fprintf(&text, "### %s\n\n", title)
 		}
 		meaning := f.Usage
-		if config.Reloadable(f.Name) {
+		if config.IsRule(f.Name) {
+			meaning += " (a reloadable [rule](operate.md#rules-of-a-cluster))"
+		} else if config.Reloadable(f.Name) {
 			meaning += " ([reloadable](operate.md#change-settings))"
 		}
 		rows = append(rows, []string{"`" + f.Name + "`", defaultOf(f), meaning})
@@ -102,7 +104,7 @@ func TestTheManualHasEveryCommand(t *testing.T) {
 	var rows [][]string
 	var walk func(cmd *cobra.Command)
 	walk = func(cmd *cobra.Command) {
-		if cmd.Hidden || cmd.Name() == "help" || cmd.Name() == "completion" {
+		if cmd.Name() == "help" || cmd.Name() == "completion" {
 			return
 		}
 		if cmd.HasSubCommands() {

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"regexp"
 	"strconv"
+	"sync"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -33,8 +34,8 @@ func brokerFlags(cmd *cobra.Command, vhost *string) *string {
 	ca := cmd.Flags().String("amqp-ca", "",
 		"CA that verifies an amqps:// URL (PEM; or ?cacertfile=FILE in the URL; default: the system's CAs)")
 	cmd.PreRunE = func(*cobra.Command, []string) error {
-		if *ca == "" && *vhost == "" {
-			return nil
+		if err := findBroker(cmd); err != nil || (*ca == "" && *vhost == "") {
+			return err
 		}
 		u, err := url.Parse(*broker)
 		switch {
@@ -82,6 +83,7 @@ The command fails if the message is not routed to any queue, or is not confirmed
 				return fmt.Errorf("read the body: %w", err)
 			}
 		}
+		defer working(cmd, "waiting for the broker's confirm, which an alarm delays")()
 		return amqpclient.WithChannel(*broker, func(ch *amqp.Channel) error { return amqpclient.Publish(ch, *exchange, args[0], m) })
 	}
 	return cmd
@@ -177,11 +179,17 @@ func consumeCommand() *cobra.Command {
 		}
 		ctx, stop := console.Interruptible(context.Background())
 		defer stop()
+		arrived := sync.OnceFunc(working(cmd, "waiting for a first message in "+args[0]))
+		defer arrived()
+		show := printer(cmd, *asJSON)
 		return amqpclient.WithChannel(*broker, func(ch *amqp.Channel) error {
 			if err := ch.Qos(*prefetch, 0, false); err != nil {
 				return err
 			}
-			return amqpclient.Consume(ctx, ch, args[0], start, *count, printer(cmd, *asJSON))
+			return amqpclient.Consume(ctx, ch, args[0], start, *count, func(d *amqp.Delivery) error {
+				arrived()
+				return show(d)
+			})
 		})
 	}
 	return cmd

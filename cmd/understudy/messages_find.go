@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -59,7 +58,7 @@ The settings history-hours and history-bytes say how far back that reaches. --fr
 	x.cmd.Example = `  understudy messages find --id order-4711 --since 2h
   understudy messages find --outcome unroutable,expired,dropped --since "yesterday 18:00"
   understudy messages find --topic 'plant/+/door' --client-id alarm
-  understudy messages find --queue orders --outcome purged --republish --to-queue orders`
+  understudy messages find --queue orders --outcome purged --republish`
 	x.declare()
 	from := fromFlag(x.cmd)
 	identities := identityFlag(x.cmd)
@@ -98,7 +97,7 @@ func (x *finder) declare() {
 	f.StringVar(&x.After, "after", "", "continue a search that has reached its limit")
 	f.BoolVar(&x.Bodies, "bodies", false, "show the properties and bodies too")
 	f.BoolVar(&x.republish, "republish", false, "publish the found messages again, after showing them and asking")
-	f.StringVar(&x.toQueue, "to-queue", "", "queue for --republish (default: each message's exchange and routing key)")
+	f.StringVar(&x.toQueue, "to-queue", "", "queue that gets all messages of --republish (default: the queues that have lost each)")
 	f.BoolVar(&x.again, "again", false, "with --republish, also publish the messages that were republished before")
 	f.BoolVar(&x.yes, "yes", false, "republish without asking")
 	f.StringVar(&x.backup, "backup", "", "with --from, ID of the only backup to search")
@@ -125,11 +124,15 @@ func (x *finder) check() (err error) {
 	if x.republishesAll() {
 		x.Limit = timeline.MessagesMax
 	}
+	x.Destinations = x.republish
 	if x.Since, err = pastMillis("--since", x.since); err != nil {
 		return err
 	}
 	x.Until, err = pastMillis("--until", x.until)
-	return cmp.Or(err, timeline.Validate(x.MessageSearch))
+	if err != nil {
+		return err
+	}
+	return timeline.Validate(x.MessageSearch)
 }
 
 func pastMillis(flag, text string) (int64, error) {
@@ -155,7 +158,6 @@ func (x *finder) search(c *client, vhost string) (found *api.MessageHistory, err
 		r := timeline.Request{MessageSearch: x.MessageSearch, Vhost: vhost, Progress: progress}
 		if x.republish {
 			r.Bodies = true
-			r.ReturnTo = x.toQueue
 			r.BodyBytes = recoveredBytes
 		}
 		result, err = x.inBackup(ctx, r)
@@ -188,7 +190,8 @@ func (x *finder) finish(c *client, found *api.MessageHistory) (err error) {
 			Republished int `json:"republished"`
 			Missing     int `json:"missing,omitempty"`
 			Repeated    int `json:"repeated,omitempty"`
-		}{found, r.published(), r.Missing, r.Repeated}))
+			NotLost     int `json:"not_lost,omitempty"`
+		}{found, r.published(), r.Missing, r.Repeated, r.notLost}))
 	}
 	r.printCounts()
 	return err

@@ -23,10 +23,8 @@ func printHistory(out io.Writer, h *api.MessageHistory) {
 func printCoverage(out io.Writer, h *api.MessageHistory) {
 	searched := "Searched " + console.Time(h.From) + " to " + console.Time(h.Until)
 	switch {
-	case h.Complete && len(h.Messages) == 0 && h.LimitedBy != "":
-		fmt.Fprintf(out, "Not found in vhost %s between %s and %s.\n", console.Cell(h.Vhost), console.Time(h.From), console.Time(h.Until))
 	case h.Complete && len(h.Messages) == 0:
-		fmt.Fprintf(out, "Not found in vhost %s. %s completely.\n", console.Cell(h.Vhost), searched)
+		fmt.Fprintf(out, "Not found in vhost %s: %s. %s completely.\n", console.Cell(h.Vhost), console.Cell(h.Conditions), searched)
 	case h.Complete:
 		fmt.Fprintln(out, searched+" completely.")
 	case len(h.Gaps) > 0:

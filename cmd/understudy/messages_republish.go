@@ -1,8 +1,11 @@
 package main
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -10,12 +13,22 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
-// republication is a run of "messages find --republish". It goes through the pages of the search.
+// republication is a run of "messages find --republish". It first goes through all pages of the search,
+// and then republishes exactly what it has shown.
 type republication struct {
 	*finder
 	api.Republished // the sum of all requests
 	c               *client
+	plan            []returning
+	notLost         int    // found messages that are not in the plan
+	next            string // continues the search after the plan; "" if no further message matches
 	gaps            []string
+}
+
+// returning is a message with one of its destinations.
+type returning struct {
+	ref, queue string
+	after      string // the value of --after with which a search begins at this message
 }
 
 func (x *finder) republishesAll() bool { return x.republish && !x.cmd.Flags().Changed("limit") }
@@ -31,100 +44,122 @@ func (r *republication) show(found *api.MessageHistory) {
 	for i := range timeline.MessagesDefault {
 		printTimeline(r.c.out, found.Vhost, &found.Messages[i])
 	}
-	fmt.Fprintf(r.c.out, "These are the first %d of %s.\n", timeline.MessagesDefault, r.amount(found))
+	fmt.Fprintf(r.c.out, "These are the first %d messages.\n", timeline.MessagesDefault)
 	summary := *found
 	summary.Next = ""
 	printCoverage(r.c.out, &summary)
 }
 
-// amount describes how many messages are to be republished, given the first page.
-func (r *republication) amount(first *api.MessageHistory) string {
-	if first.Next != "" && r.republishesAll() {
-		return "more than " + console.Counted(len(first.Messages), "message")
-	}
-	return console.Counted(len(first.Messages), "message")
-}
-
 // run republishes the messages of a search. It returns an error unless all are back.
-func (r *republication) run(page *api.MessageHistory) (err error) {
-	if len(page.Messages) == 0 {
+func (r *republication) run(first *api.MessageHistory) error {
+	if len(first.Messages) == 0 {
 		return errors.New("nothing was republished, because the search has found no message")
 	}
-	if err := r.confirm(page); err != nil {
+	if err := r.makePlan(first); err != nil {
 		return err
 	}
-	first := page
-	r.Until = page.Until // later pages must not reach the copies
+	if len(r.plan) == 0 {
+		return errors.Join(errors.New("nothing was republished, because no queue has lost the found messages: "+
+			"name the --outcome to undo, or add --to-queue"), r.verdict(first))
+	}
+	switch question := "Publish " + console.Counted(len(r.plan), "message") + " again: " + r.destinations(); {
+	case !r.yes && !r.c.agrees(r.cmd.InOrStdin(), question+"?"):
+		return fmt.Errorf("nothing was republished: answer y, or add --yes, to send %s", r.destinations())
+	case r.yes && !r.c.json:
+		fmt.Fprintln(r.c.out, question+".")
+	}
+	for run := rand.Text(); r.Count < len(r.plan); {
+		if err := r.send(first.Vhost, run); err != nil {
+			return fmt.Errorf("%w; %s", err, r.continuation())
+		}
+	}
+	return r.verdict(first)
+}
+
+// makePlan lists the messages of all pages with their destinations.
+func (r *republication) makePlan(page *api.MessageHistory) (err error) {
+	r.Until = page.Until // later pages must not reach what happens meanwhile
 	for {
 		r.gaps = append(r.gaps, page.Gaps...)
-		if r.After, err = r.send(page); err != nil {
-			return fmt.Errorf("%w; %s", err, r.continuation())
+		for i := range page.Messages {
+			m := &page.Messages[i]
+			queues := m.Destinations
+			if r.toQueue != "" {
+				queues = []string{r.toQueue}
+			} else if len(queues) == 0 {
+				r.notLost++
+			}
+			for _, queue := range queues {
+				r.plan = append(r.plan, returning{m.Ref, queue, r.After})
+			}
+			r.After = m.Ref
 		}
-		if r.After == "" || !r.republishesAll() {
-			return r.verdict(first)
+		if r.next = page.Next; r.next == "" || !r.republishesAll() {
+			return nil
 		}
+		r.After = r.next
 		if page, err = r.search(r.c, page.Vhost); err != nil {
-			return fmt.Errorf("%w; %s", err, r.continuation())
+			return err
 		}
 	}
 }
 
-func (r *republication) confirm(first *api.MessageHistory) error {
-	if r.yes {
-		return nil
+// destinations says how many messages of the plan go to each queue.
+func (r *republication) destinations() string {
+	counts := map[string]int{}
+	for _, x := range r.plan {
+		counts[x.queue]++
 	}
-	to := "their exchanges, and so to every queue that is bound now"
-	if r.toQueue != "" {
-		to = "queue " + console.Cell(r.toQueue)
+	var list []string
+	for _, queue := range slices.Sorted(maps.Keys(counts)) {
+		to := "queue " + console.Cell(queue)
+		if queue == "" {
+			to = "their exchanges, because they have reached no queue"
+		}
+		list = append(list, fmt.Sprintf("%d to %s", counts[queue], to))
 	}
-	if !r.c.agrees(r.cmd.InOrStdin(), fmt.Sprintf("Publish %s again to %s?", r.amount(first), to)) {
-		return errors.New("nothing was republished: answer y, or add --yes")
-	}
-	return nil
+	return strings.Join(list, "; ")
 }
 
-// send republishes a page. It returns the message after which to continue, or "" at the end.
-func (r *republication) send(page *api.MessageHistory) (after string, err error) {
-	x := api.Republish{ToQueue: r.toQueue, SkipMissing: true, SkipRepeated: !r.again}
-	after = page.Next
-	for i := range page.Messages {
-		ref := page.Messages[i].Ref
-		if r.backedUp.LeftOut[ref] && i > 0 {
-			after = page.Messages[i-1].Ref
-			break
+// send republishes the rest of the plan, or as much of it as one search of a backup has read.
+func (r *republication) send(vhost, run string) error {
+	rest := r.plan[r.Count:]
+	x := api.Republish{ToQueue: r.toQueue, Run: run, SkipMissing: true, SkipRepeated: !r.again}
+	if r.backedUp.Records != nil {
+		if leftOut, listed := r.backedUp.LeftOut[rest[0].ref]; leftOut || !listed {
+			r.After = rest[0].after
+			if _, err := r.search(r.c, vhost); err != nil {
+				return err
+			}
 		}
-		switch record := r.backedUp.Records[ref]; {
-		case record != nil:
-			x.Records = append(x.Records, record)
-			x.Former = append(x.Former, r.backedUp.Former[ref])
-			x.Refs = append(x.Refs, ref)
-		case r.backedUp.Records != nil:
+		if r.backedUp.Records[rest[0].ref] == nil {
 			r.Count++
 			r.Missing++
-		default:
-			x.Refs = append(x.Refs, ref)
 		}
 	}
-	before := r.Count
-	total := fmt.Sprint(before + len(x.Refs))
-	if after != "" && r.republishesAll() {
-		total = "more than " + total
+	for _, m := range rest {
+		if r.backedUp.Records != nil {
+			if r.backedUp.Records[m.ref] == nil {
+				break
+			}
+			x.Records = append(x.Records, r.backedUp.Records[m.ref])
+			x.Former = append(x.Former, r.backedUp.Former[m.ref][m.queue])
+		}
+		x.Refs = append(x.Refs, m.ref)
+		if r.toQueue == "" {
+			x.Destinations = append(x.Destinations, m.queue)
+		}
 	}
-	err = r.c.Republish(page.Vhost, x, &r.Republished, func() string { return fmt.Sprintf("republishing: %d of %s done", r.Count, total) })
-	switch {
-	case err == nil:
-		return after, nil
-	case r.Count > before:
-		return x.Refs[min(r.Count-before, len(x.Refs))-1], err
-	}
-	return r.After, err
+	activity := func() string { return fmt.Sprintf("republishing: %d of %d done", r.Count, len(r.plan)) }
+	return r.c.Republish(vhost, x, &r.Republished, activity)
 }
 
 func (r *republication) continuation() string {
-	if !r.again || r.After == "" {
+	after := r.plan[min(r.Count, len(r.plan)-1)].after
+	if !r.again || after == "" {
 		return "run the command again to continue"
 	}
-	return fmt.Sprintf("continue with --after %s --until %s", r.After, console.Time(r.Until))
+	return fmt.Sprintf("continue with --after %s --until %s", after, console.Time(r.Until))
 }
 
 // verdict returns an error if only a part of the requested messages is back.
@@ -137,9 +172,9 @@ func (r *republication) verdict(first *api.MessageHistory) error {
 	if len(r.gaps) > 0 {
 		reasons = append(reasons, "the search has a gap: "+r.gaps[0])
 	}
-	if r.After != "" {
+	if r.next != "" {
 		reasons = append(reasons, fmt.Sprintf("more messages match: leave out --limit, or continue with --after %s --until %s",
-			r.After, console.Time(r.Until)))
+			r.next, console.Time(r.Until)))
 	}
 	if len(reasons) == 0 {
 		return nil
@@ -154,6 +189,9 @@ func (r *republication) printCounts() {
 	fmt.Fprintf(r.c.out, "Republished %s.\n", console.Counted(r.published(), "message"))
 	if r.Repeated > 0 {
 		fmt.Fprintf(r.c.out, "Skipped %s from earlier runs. --again publishes those too.\n", console.Counted(r.Repeated, "message"))
+	}
+	if r.notLost > 0 {
+		fmt.Fprintf(r.c.out, "Skipped %s that no queue has lost.\n", console.Counted(r.notLost, "message"))
 	}
 	if r.Missing > 0 {
 		fmt.Fprintf(r.c.out, "Skipped %s whose content is gone.\n", console.Counted(r.Missing, "message"))

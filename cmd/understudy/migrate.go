@@ -47,7 +47,6 @@ func checkMigration() *cobra.Command {
 	conf := cmd.Flags().String("rabbitmq-conf", "", "RabbitMQ's rabbitmq.conf or its directory, which is then checked and translated; its API does not show the settings")
 	to := cmd.Flags().String("write-logins", "",
 		"new file for the translated global parameters, with their secrets, for 'definitions import'")
-	rulesFile := cmd.Flags().String("write-settings", "", "new file for the settings that restore the rules of RabbitMQ's version")
 	var try sampleFlags
 	try.add(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -74,9 +73,6 @@ func checkMigration() *cobra.Command {
 		r, err := migrate.Check(c.Get, management.DefinitionRules(), translated)
 		if err == nil && *to != "" {
 			err = writeNewFile("--write-logins", *to, logins.Definitions())
-		}
-		if err == nil && *rulesFile != "" {
-			err = writeNewFile("--write-settings", *rulesFile, r.OlderRulesFile())
 		}
 		if err != nil {
 			return err
@@ -165,10 +161,12 @@ func printReport(c *client, r *migrate.Report) error {
 	fmt.Fprintf(c.out, "RabbitMQ %s at %s: %s, %s, %s; moving them takes about %v\n", console.Cell(r.Version), c.URL,
 		console.Counted(r.Queues, "queue"), console.Counted(int(r.Messages), "message"), console.Bytes(int64(r.Bytes)), r.Duration())
 	setting := func(name string) []any { return []any{name, cmp.Or(r.Settings[name], "off")} }
+	unseen := func(f migrate.Finding) []any { return []any{f.What, f.Remedy} }
 	olderRule := func(name string) []any { return []any{name, r.OlderRules[name]} }
 	err := errors.Join(
 		printFindings(c, "HERE", r.InTheWay, r.Differs, r.NotCarried, r.Unseen, r.Caveats),
-		section(c, []string{"SETTING FOR THE OLDER RULES", "VALUE"}, rowsOf(slices.Sorted(maps.Keys(r.OlderRules)), olderRule)),
+		section(c, []string{"RULE THAT THE IMPORT BRINGS", "VALUE"}, rowsOf(slices.Sorted(maps.Keys(r.OlderRules)), olderRule)),
+		section(c, []string{"SWITCH THAT THIS CHECK CANNOT SEE", "IF RABBITMQ HAS IT"}, rowsOf(r.Switches, unseen)),
 		section(c, []string{"SETTING", "VALUE"}, rowsOf(slices.Sorted(maps.Keys(r.Settings)), setting)),
 		section(c, []string{"NO EFFECT HERE"}, rowsOf(r.Ignored, func(key string) []any { return []any{key} })))
 	if r.Logins != nil && len(r.Logins.Parameters) > 0 {

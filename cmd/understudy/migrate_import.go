@@ -2,14 +2,12 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin/migrate"
-	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
@@ -36,7 +34,7 @@ func withRabbitMQ(run func(c *client, there *adminclient.Client, args []string) 
 
 func importMigration() *cobra.Command {
 	var x definitionsImport
-	cmd := verb("import URL", "Import a running RabbitMQ's definitions, but leave its shovels and federation links there",
+	cmd := verb("import URL", "Import a running RabbitMQ's definitions and its version's rules, but leave its shovels and federation links there",
 		cobra.ExactArgs(1),
 		withRabbitMQ(func(c *client, there *adminclient.Client, _ []string) error {
 			text, bridges, err := migrate.Importable(there.Get)
@@ -47,10 +45,17 @@ func importMigration() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			wanted, rules, err := migrate.WithRules(c.Get, there.Get, wanted)
+			if err != nil {
+				return err
+			}
 			x.client = c
 			x.file = "RabbitMQ's definitions"
 			if err := x.importText(wanted); err != nil {
 				return err
+			}
+			for _, rule := range rules {
+				fmt.Fprintln(c.Progress, console.Cell("The rule "+rule))
 			}
 			for _, change := range kept {
 				fmt.Fprintln(c.Progress, console.Cell(change+", so it is not imported: make it the same at both brokers"))
@@ -78,10 +83,6 @@ func removeStale(c *client, there *adminclient.Client, imported []byte, dry bool
 			outcome = "so it would be removed here"
 		}
 		fmt.Fprintln(c.Progress, console.Cell(fmt.Sprintf("vhost '%s': %s was deleted at RabbitMQ, %s", x.Vhost, x.Object, outcome)))
-	}
-	if errors.As(err, new(api.NotFound)) {
-		fmt.Fprintln(c.Progress, "This cluster's version cannot record the import: delete here whatever RabbitMQ has deleted since an earlier one.")
-		return nil
 	}
 	return err
 }

@@ -204,16 +204,3 @@ func TestMigrateCheckTriesASampleLoginAtTheDirectory(t *testing.T) {
 	m.check(password, 1, "only users without a local password", conf, "--try-login=bob")
 	m.check(password, 1, "the global parameter ldap is invalid", "--rabbitmq-conf", m.file("groups.conf", settings), "--try-login=alice")
 }
-
-func TestMigrateCheckWritesSettingsThatANodeAccepts(t *testing.T) {
-	m := newMigration(t)
-	path := filepath.Join(m.dir, "older.yaml")
-	m.check("", 0, "SETTING FOR THE OLDER RULES", "--write-settings", path)
-	m.check("", 1, "exists", "--write-settings", path)
-	out, err := program(t, "serve", "--config", path, "--print-config").CombinedOutput()
-	for _, want := range []string{"quorum-nack-counts: true", "quorum-requeue-to-back: true"} {
-		if err != nil || !bytes.Contains(out, []byte(want)) {
-			t.Errorf("%v, want %q in\n%s", err, want, out)
-		}
-	}
-}

@@ -63,8 +63,7 @@ func beginMigration(use, mode, short string) *cobra.Command {
   understudy migrate %[1]s --from amqp://USER:PASSWORD@rabbit.example.com --vhosts shop --queues '^orders'`, safetext.ShellWord(use))
 	x.add(cmd)
 	if mode == api.MigrationMove {
-		cmd.Flags().BoolVar(&x.AllowAutoDelete, "allow-auto-delete", false,
-			"has no effect: durable auto-delete queues only cause a warning")
+		x.addAccept(cmd)
 	}
 	return cmd
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/internal/loopback"
 )
 
 // manager receives notifications on a Unix socket, as systemd does.

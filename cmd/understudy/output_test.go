@@ -18,7 +18,11 @@ func TestCommandsPrintNoControlCharactersAndNoPasswords(t *testing.T) {
 			fmt.Fprintf(w, `{"reason":%s}`, quoted)
 			return
 		}
-		fmt.Fprintf(w, `[{"name":%[1]s,"vhost":%[1]s,"user":%[1]s,"what":%[1]s,"why":%[1]s}]`, quoted)
+		list := fmt.Sprintf(`[{"name":%[1]s,"vhost":%[1]s,"user":%[1]s,"what":%[1]s,"why":%[1]s}]`, quoted)
+		if r.URL.Path == "/api/status" {
+			list = `{"problems":` + list + `}`
+		}
+		fmt.Fprint(w, list)
 	}))
 	defer node.Close()
 	run := func(url, line string) string {

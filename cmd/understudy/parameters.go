@@ -17,7 +17,7 @@ func parametersCommand() *cobra.Command {
 			func(c *client, vhost string, args []string) error {
 				return c.show(parameterPath(args[0], vhost, args[1]))
 			}),
-		setParameter(), alias("clear", deleteParameter()))
+		setParameter(), deleteParameter())
 }
 
 func parameterPath(component, vhost, name string) string {

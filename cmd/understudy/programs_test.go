@@ -13,7 +13,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/ctl"
-	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/internal/loopback"
 )
 
 // commands.txt lists the commands of RabbitMQ 4.2.5 and of its plugins.

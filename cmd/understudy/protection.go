@@ -11,21 +11,14 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
-// protection returns the cost of the primary's loss, or nil if the node does not tell it, as in release 0.6.0.
-func (c *client) protection() *api.Protection {
-	var p api.Protection
-	if c.Fetch("/api/link/protection", &p) != nil {
-		return nil
-	}
-	return &p
+// protection returns the cost of the primary's loss.
+func (c *client) protection() (*api.Protection, error) {
+	p := new(api.Protection)
+	return p, c.Fetch("/api/link/protection", p)
 }
 
-// printProtection prints one line on the loss of the primary. Both arguments may be nil.
+// printProtection prints one line on the loss of the primary. f may be nil.
 func (c *client) printProtection(p *api.Protection, f *api.Failover) {
-	if p == nil {
-		c.printFailover(f)
-		return
-	}
 	label := "not protected"
 	switch {
 	case p.Protected && p.Automatic:
@@ -38,12 +31,8 @@ func (c *client) printProtection(p *api.Protection, f *api.Failover) {
 	fmt.Fprintf(c.out, "%s: %s\n", label, console.Cell(p.Summary))
 }
 
-// printCost prints the details of p, which may be nil.
+// printCost prints the details of p.
 func (c *client) printCost(p *api.Protection) {
-	if p == nil {
-		fmt.Fprintln(c.out, "possible loss by vhost: unknown")
-		return
-	}
 	if p.Standby != "" {
 		fmt.Fprintf(c.out, "possible loss in a failover to %s:\n", console.Cell(cmp.Or(p.Site, p.Standby)))
 		c.printVhostLosses(p.Vhosts)
@@ -106,8 +95,6 @@ func (c *client) printConnections(x *api.PlanConnections) {
 	}
 }
 
-func (c *client) printLastBackup(p *api.Protection) {
-	if p != nil {
-		fmt.Fprintf(c.out, "last good backup: %s\n", backupAge(p.BackupAge))
-	}
+func (c *client) printLastBackup(age *float64) {
+	fmt.Fprintf(c.out, "last good backup: %s\n", backupAge(age))
 }

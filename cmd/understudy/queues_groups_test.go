@@ -7,7 +7,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/internal/loopback"
 )
 
 func TestMessageGroupsAreShownAndRestored(t *testing.T) {
@@ -51,6 +51,13 @@ func TestMessageGroupsAreShownAndRestored(t *testing.T) {
 	wantSuccess(t, "vhosts restore / --as restored --from "+backups+at, "is restored")
 	const groups = "SESSION a. 3 0 0 - "
 	wantSuccess(t, "queues show q --vhost restored"+at, groups)
+	wantSuccess(t, "backup set --to "+t.TempDir()+at, "")
+	if _, text, code := run(t, strings.Fields("vhosts restore restored --replace"+at)...); code != 2 || !strings.Contains(text, "--yes") {
+		t.Errorf("an unconfirmed replacement ends with %d: %s", code, text)
+	}
+	wantSuccess(t, "vhosts restore / --replace --dry-run"+at, "its messages (5 now)")
+	wantSuccess(t, "vhosts restore / --replace --yes"+at, "Vhost '/' is restored")
+	wantSuccess(t, "queues show q"+at, groups)
 	peer := loopback.Addresses(t, 1)[0]
 	wantSuccess(t, "restore --from "+backups+" --data "+data+" --peer "+peer, "")
 	wantSuccess(t, "queues show q --admin-url "+serveNode(t, "--data", data, "--peer", peer).admin, groups)

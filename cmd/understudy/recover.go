@@ -149,7 +149,7 @@ func (r *recovery) recoverGroup(o node.Options) error {
 		"This node is now the only voter of group %d. Messages that only the other nodes had are lost.\n"+
 			"Start it, and run \"understudy nodes delete\" for these nodes: %s. Never start them with their old data again.\n"+
 			"If one returns before it is removed, the messages that the group confirms from now on can be lost too.\n"+
-			"A standby that had more of the group cannot continue. Set it up again: understudy standby invite",
+			"A standby that had more of the group cannot continue. Set it up again, with empty data directories.",
 		r.group, cmp.Or(console.Joined(others), "those that are lost"))
 }
 

@@ -31,13 +31,13 @@ func formerNode(t *testing.T) string {
 	return data
 }
 
-// doRejoin runs link rejoin --json, and returns the decoded output.
+// doRejoin runs standby rejoin --json, and returns the decoded output.
 func doRejoin(t *testing.T, args ...string) (r offline.Rejoined, err error) {
 	t.Helper()
 	var out bytes.Buffer
 	cmd := root()
 	cmd.SetOut(&out)
-	cmd.SetArgs(append([]string{"link", "rejoin", "--json"}, args...))
+	cmd.SetArgs(append([]string{"standby", "rejoin", "--json"}, args...))
 	if err := cmd.Execute(); err != nil {
 		return r, err
 	}

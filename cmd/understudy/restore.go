@@ -94,6 +94,21 @@ cluster until it is emptied and paired again.`,
 	return cmd
 }
 
+func goLiveCommand() *cobra.Command {
+	cmd := verb("go-live", "Let a restored cluster run its backups, and its bridges to other brokers", cobra.NoArgs,
+		func(c *client, _ []string) error {
+			if err := c.Post("/api/go-live", nil); err != nil {
+				return err
+			}
+			return c.result(map[string]bool{"live": true}, "The cluster is live: its backups, shovels, federation links and migrations run.")
+		})
+	cmd.Long = `A restored cluster serves clients, but holds its automatic backups, its migrations, and its shovels and
+federation links to other brokers. This command starts them all. Run it once the original cluster has
+stopped permanently. Beside the original, a copy would take its messages from other brokers, send them
+old ones again, and remove its backups. On a cluster that is not held, the command changes nothing.`
+	return cmd
+}
+
 func printRestored(out io.Writer, b *backup.Backup, r standby.Restored, cfg config.Config, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(out).Encode(r)
@@ -116,6 +131,9 @@ Join each further node with an empty data directory:
 
   understudy serve --data DIR --node-id N --join http://ADMIN-ADDRESS --peer ADDRESS
   understudy nodes promote N --admin-url http://ADMIN-ADDRESS
+
+Backups, migrations, and shovels and federation links to other brokers are held. If this cluster replaces
+the original, start them with: understudy go-live
 `, safetext.ShellWord(cfg.Data), cfg.NodeID, safetext.ShellWord(cfg.Peer), keyArguments(cfg.EncryptionKeys()))
 	if err == nil && r.AutomaticFailover {
 		_, err = fmt.Fprint(out, restoredPairSteps)

@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -142,8 +143,9 @@ func printPayload(c *client, path string) error {
 
 func deleteRetained() *cobra.Command {
 	var x api.RetainedSelection
-	var all, dry bool
-	cmd := retainedVerb("delete [TOPIC]", "Delete the retained message of a topic, or those that match a filter", cobra.MaximumNArgs(1), &x,
+	var all, dry, yes bool
+	var cmd *cobra.Command
+	cmd = retainedVerb("delete [TOPIC]", "Delete the retained message of a topic, or those that match a filter", cobra.MaximumNArgs(1), &x,
 		func(c *client, vhost, topic string) error {
 			x.Topic = topic
 			if all == (topic+x.Filter != "") || (topic != "" && x.Filter != "") {
@@ -151,6 +153,17 @@ func deleteRetained() *cobra.Command {
 			}
 			if strings.ContainsAny(topic, "+#") {
 				return console.Usagef("%q has a wildcard: use --filter, and try it with --dry-run first", topic)
+			}
+			if topic == "" && !dry {
+				plan, err := c.DeleteRetained(vhost, x, true)
+				if err != nil {
+					return err
+				}
+				question := "Delete " + console.Counted(plan.Messages, "retained message") + "?"
+				if c.asks(cmd, yes) && plan.Messages > 0 && !c.agrees(cmd.InOrStdin(), question) {
+					return errors.New("nothing was deleted: answer y, or add --yes")
+				}
+				x.Preview = plan.Preview
 			}
 			total, err := c.DeleteRetained(vhost, x, dry)
 			if err != nil {
@@ -162,6 +175,7 @@ func deleteRetained() *cobra.Command {
 	f.StringVar(&x.Filter, "filter", "", "delete the messages that match this MQTT topic filter, such as 'site/7/#'")
 	f.BoolVar(&all, "all", false, "delete all messages, including those whose topics start with $")
 	f.BoolVar(&dry, "dry-run", false, "only count the messages that would be deleted")
+	f.BoolVar(&yes, "yes", false, skipPromptHelp)
 	cmd.Long = `Delete the retained message of a topic, or those that match a filter. Unlike an empty publish, this
 sends nothing to subscribers. A deletion that has failed or was interrupted can be run again.`
 	return cmd

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/cmd/internal/testing/mqtttest"
-	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/internal/loopback"
 )
 
 func TestCommandsCountListAndDeleteRetainedMessages(t *testing.T) {
@@ -55,7 +55,7 @@ func TestALongDeletionOfRetainedMessagesContinuesAndAddsUp(t *testing.T) {
 	}
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		after := r.URL.Query().Get("after")
-		if after != "" && strings.HasSuffix(r.URL.Path, "failing") {
+		if after != "" && r.URL.Query().Get("dry-run") == "false" && strings.HasSuffix(r.URL.Path, "failing") {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 		_, _ = io.WriteString(w, responses[after])

@@ -38,6 +38,7 @@ func (c *client) confirmForcedPromotion(in io.Reader, named string) error {
 	}
 	if p.Role == api.RoleStandby {
 		fmt.Fprintln(c.Progress, recoveryPoint(p.CompleteUntil))
+		c.stateRisk(p.Failover == nil, "loses the confirmed messages that this standby lacks. A primary that still runs may confirm too")
 	}
 	return c.confirmForce(in, named)
 }
@@ -62,7 +63,9 @@ func (c *client) confirmRevival(in io.Reader, named string, p *api.LinkPlan) err
 }
 
 func printRevival(out io.Writer, p api.Promotion) error {
-	_, err := fmt.Fprintf(out, "cluster %s was revived, generation %d\n%s\nIt has no standby now: understudy standby invite\n",
+	_, err := fmt.Fprintf(out, "cluster %s was revived, generation %d\n%s\n"+
+		"It has no standby now. If the setting sites lists the other site, start that with empty data directories. "+
+		"Otherwise run understudy standby unpair, and set up a standby as in docs/standby.md.\n",
 		p.Cluster, p.Generation, recoveryPoint(p.CompleteUntil))
 	return err
 }

@@ -39,10 +39,6 @@ it immediately.`,
 	show := cmd.Flags().Bool("print-config", false, "print the settings as YAML and exit, without passwords")
 	secrets := cmd.Flags().Bool("show-secrets", false, "include passwords in --print-config")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		var execErr error
-		if !*show {
-			execErr = process.KeepSysmonAwake() // must come first: it re-executes the process, and a pipe can be read only once
-		}
 		cfg, err := config.Load(cmd.Flags(), *file, os.Environ())
 		if err != nil {
 			return console.Usage(err)
@@ -63,23 +59,19 @@ it immediately.`,
 		if err := (process.Pipes{}).Buffer(cfg.Files()...); err != nil {
 			return console.Usage(err)
 		}
-		return serve(cfg.Config, live, append(cfg.Warnings(), daemon.ImageWarnings(cfg.Config)...), execErr)
+		return serve(cfg.Config, live, append(cfg.Warnings(), daemon.ImageWarnings(cfg.Config)...))
 	}
 	return cmd
 }
 
-// serve runs a node until a signal stops it. It first logs the warnings, and execErr, any error
-// from tuning the Go runtime with process.KeepSysmonAwake.
-func serve(cfg config.Config, live *config.Live, warnings []string, execErr error) error {
+// serve runs a node until a signal stops it. It first logs the warnings.
+func serve(cfg config.Config, live *config.Live, warnings []string) error {
 	logger, err := telemetry.NewLogger(os.Stderr, cfg.LogLevel, cfg.LogFormat)
 	if err != nil {
 		return console.Usage(err)
 	}
 	log := logs.New(cfg.Level())
 	logger = log.Logger(logger)
-	if execErr != nil {
-		logger.Warn("cannot restart the process with tuned runtime settings; the node will use more CPU", "error", execErr)
-	}
 	logger.Info("starting", "version", versionText(), "node", cfg.NodeID, "data", cfg.Data)
 	for _, text := range warnings {
 		logger.Warn("a setting may not be what was intended", "detail", text)

@@ -4,10 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
-	"fmt"
-	"os"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 )
@@ -34,16 +31,5 @@ func TestAHealthyNodeLogsOnlyItsStartElectionsAndStop(t *testing.T) {
 		"starting", "leader changed", "leader changed", "Server startup complete; the node is ready", "stopping", "stopped",
 	}; !slices.Equal(got, want) {
 		t.Errorf("it logged %q, want %q", got, want)
-	}
-}
-
-func TestServeSetsGODEBUGAndKeepsItsProcessID(t *testing.T) {
-	s := serveNode(t)
-	environ, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", s.cmd.Process.Pid))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !slices.Contains(strings.Split(string(environ), "\x00"), "GODEBUG=schedtrace=2147483647") {
-		t.Errorf("the node's environment is\n%s", strings.ReplaceAll(string(environ), "\x00", "\n"))
 	}
 }

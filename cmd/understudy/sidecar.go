@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"net"
 	"os"
 	"strconv"
@@ -12,7 +11,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/understudy-mq/understudy/amqp/sidecar"
-	"github.com/understudy-mq/understudy/cmd/internal/host/process"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/text/units"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
@@ -54,7 +52,6 @@ code is 1 if it has discarded publishes, or if the standby may lack some.`,
 	var names []string
 	f.VisitAll(func(flag *pflag.Flag) { names = append(names, flag.Name) })
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
-		execErr := process.KeepSysmonAwake() // must come first, because it re-executes the process
 		if err := setFromVariables(cmd, names...); err != nil {
 			return err
 		}
@@ -63,9 +60,6 @@ code is 1 if it has discarded publishes, or if the standby may lack some.`,
 		}
 		if o.Logger, err = telemetry.NewLogger(os.Stderr, *level, *format); err != nil {
 			return console.Usage(err)
-		}
-		if execErr != nil {
-			o.Logger.Warn("cannot restart the process with tuned runtime settings; the sidecar will use more CPU", "error", execErr)
 		}
 		return daemon.RunSidecar(o)
 	}
@@ -88,7 +82,10 @@ func completeSidecar(o *daemon.SidecarOptions, to []string, memory string) error
 		o.Metrics = ""
 		return completeAddress("--listen", &o.Listen)
 	}
-	return cmp.Or(completeAddress("--listen", &o.Listen), completeAddress("--metrics", &o.Metrics))
+	if err := completeAddress("--listen", &o.Listen); err != nil {
+		return err
+	}
+	return completeAddress("--metrics", &o.Metrics)
 }
 
 // completeAddress checks a listen address, and puts a bare port on loopback.

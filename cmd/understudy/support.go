@@ -78,7 +78,7 @@ func (f *bundleFlags) save(c *client, path string) (bundle.Contents, error) {
 		return bundle.Contents{}, fmt.Errorf("%w: name a new file with --output", err)
 	}
 	contents, err := f.collect(c, file)
-	if err = cmp.Or(err, file.Close()); err != nil {
+	if err = errors.Join(err, file.Close()); err != nil {
 		return contents, errors.Join(err, os.Remove(path))
 	}
 	return contents, nil

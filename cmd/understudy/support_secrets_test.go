@@ -29,7 +29,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/witness"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
-	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/internal/loopback"
 )
 
 // marker begins every planted secret. The rest of a secret says where it was planted.

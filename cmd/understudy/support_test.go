@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/bundle"
-	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/internal/loopback"
 )
 
 // collectBundle runs support-bundle, and returns the files by their paths below the top directory.

@@ -10,18 +10,14 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/preflight"
 )
 
-const (
-	// exitRowsApply is the exit code of "upgrade check" if a row of the manual applies.
-	exitRowsApply = 3
-	// objectsShown is the number of objects that a row names without --json.
-	objectsShown = 10
-)
+// exitRowsApply is the exit code of "upgrade check" if a row of the manual applies.
+const exitRowsApply = 3
 
 func upgradeCheckCommand() *cobra.Command {
 	cmd := verb("check", "List what to do before upgrading a running cluster to this version", cobra.NoArgs, upgradeCheck)
-	cmd.Long = `Run the new version's binary against a running cluster of any release, as an administrator. The
-command changes nothing. It lists the rows of the manual's "Before you upgrade" tables that apply
-to the cluster, with their objects, and the rows that it cannot decide.
+	cmd.Long = `Run the new version's binary against a running cluster, as an administrator. The command changes
+nothing. It lists the rows of the manual's "Before you upgrade" table that apply to the cluster, and
+the rows that it cannot decide. It also tells if the cluster is too old for a rolling upgrade.
 
 The exit code is 3 if a row applies, and 0 if none does. Check the undecided rows yourself.`
 	return cmd
@@ -45,10 +41,6 @@ func upgradeCheck(c *client, _ []string) error {
 
 func printPreflight(c *client, r *preflight.Report) {
 	fmt.Fprintf(c.out, "Understudy %s, feature level %d. ", console.Cell(r.Version), r.Level)
-	if len(r.Rows) == 0 {
-		fmt.Fprintln(c.out, "The manual has no rows for an upgrade from this level.")
-		return
-	}
 	applying, undecided := r.With(preflight.Applies), r.With(preflight.Undecided)
 	fmt.Fprintf(c.out, "Rows that apply: %d. Undecided: %d. Clear: %d.\n", len(applying), len(undecided), len(r.With(preflight.Clear)))
 	for _, row := range append(applying, undecided...) {
@@ -57,11 +49,8 @@ func printPreflight(c *client, r *preflight.Report) {
 		if row.Unknown != "" {
 			fmt.Fprintf(c.out, "  Not visible  %s\n", row.Unknown)
 		}
-		for _, object := range row.Objects[:min(len(row.Objects), objectsShown)] {
+		for _, object := range row.Objects {
 			fmt.Fprintf(c.out, "  Concerns     %s\n", console.Cell(object))
-		}
-		if more := len(row.Objects) - objectsShown; more > 0 {
-			fmt.Fprintf(c.out, "  Concerns     %d more, which --json lists\n", more)
 		}
 	}
 }

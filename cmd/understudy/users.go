@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -22,10 +23,10 @@ func usersCommand() *cobra.Command {
 		verb("add NAME PASSWORD [TAG...]",
 			"Add a user; if PASSWORD is '-', read it from standard input", cobra.MinimumNArgs(2), addUser),
 		verb("delete NAME", "Delete a user and close its connections", cobra.ExactArgs(1), deleteUser),
-		verb("password NAME PASSWORD",
-			"Change a user's password; if PASSWORD is '-', read it from standard input", cobra.ExactArgs(2), setPassword),
+		passwordCommand(),
 		verb("tags NAME [TAG...]",
-			"Set a user's tags: administrator, monitoring, policymaker, management, impersonator", cobra.MinimumNArgs(1), setTags))
+			"Set a user's tags: administrator, monitoring, policymaker, management, impersonator", cobra.MinimumNArgs(1), setTags),
+		limitsCommand("user", "max-connections and max-channels"))
 }
 
 func listUsers() *cobra.Command {
@@ -63,10 +64,10 @@ func permissionsCommand() *cobra.Command {
 				p := api.Permission{User: args[0], Vhost: vhost, Configure: args[1], Write: args[2], Read: args[3]}
 				return c.Put(permissionPath("permissions", vhost, args[0]), p)
 			}),
-		alias("clear", vhostVerb("delete USER", "Revoke a user's permissions in a vhost", cobra.ExactArgs(1),
+		vhostVerb("delete USER", "Revoke a user's permissions in a vhost", cobra.ExactArgs(1),
 			func(c *client, vhost string, args []string) error {
 				return c.Delete(permissionPath("permissions", vhost, args[0]))
-			})),
+			}),
 		topicsCommand())
 }
 
@@ -83,7 +84,7 @@ func topicsCommand() *cobra.Command {
 				p := api.TopicPermission{User: args[0], Vhost: vhost, Exchange: args[1], Write: args[2], Read: args[3]}
 				return c.Put(permissionPath("topic-permissions", vhost, args[0]), p)
 			}),
-		alias("clear", vhostVerb("delete USER [EXCHANGE]",
+		vhostVerb("delete USER [EXCHANGE]",
 			"Remove a user's topic permissions, for one exchange or for all", cobra.RangeArgs(1, 2),
 			func(c *client, vhost string, args []string) error {
 				path := permissionPath("topic-permissions", vhost, args[0])
@@ -91,7 +92,7 @@ func topicsCommand() *cobra.Command {
 					path += "/" + url.PathEscape(args[1])
 				}
 				return c.Delete(path)
-			})))
+			}))
 }
 
 func permissionPath(kind, vhost, user string) string {
@@ -102,7 +103,7 @@ func userPath(name string) string { return "/api/users/" + url.PathEscape(name) 
 
 func limitsText(limits map[string]int) string {
 	var all []string
-	for _, name := range []string{"max-connections", "max-channels"} {
+	for _, name := range []string{"max-connections", "max-channels", "max-queues"} {
 		if n, ok := limits[name]; ok {
 			all = append(all, fmt.Sprintf("%s=%d", name, n))
 		}
@@ -149,7 +150,15 @@ func addUser(c *client, args []string) error {
 func deleteUser(c *client, args []string) error { return c.Delete(userPath(args[0])) }
 
 // setPassword changes a user's password, and keeps the user's tags.
-func setPassword(c *client, args []string) error {
+func passwordCommand() *cobra.Command {
+	var overlap time.Duration
+	cmd := verb("password NAME PASSWORD", "Change a user's password; if PASSWORD is '-', read it from standard input", cobra.ExactArgs(2),
+		func(c *client, args []string) error { return setPassword(c, args, overlap) })
+	cmd.Flags().DurationVar(&overlap, "overlap", 0, "time for which the former password still works, up to 30d; for a user without tags")
+	return cmd
+}
+
+func setPassword(c *client, args []string, overlap time.Duration) error {
 	var u api.User
 	if err := c.Fetch(userPath(args[0]), &u); err != nil {
 		return err
@@ -158,7 +167,7 @@ func setPassword(c *client, args []string) error {
 	if err != nil {
 		return err
 	}
-	return c.Put(userPath(args[0]), api.NewUser{Password: password, Tags: &u.Tags})
+	return c.Put(userPath(args[0]), api.NewUser{Password: password, Tags: &u.Tags, OverlapSeconds: overlap.Seconds()})
 }
 
 // setTags replaces a user's tags, and keeps the user's password.

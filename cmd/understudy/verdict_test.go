@@ -21,9 +21,8 @@ func TestProblemsCheckExitsAsAMonitoringPlugin(t *testing.T) {
 		{"[]", `{"verdict":"critical","problems":[{"id":"disk"}]}`, 2, "(disk,"},
 		{"[]", `{"verdict":"unknown","unknown":["no answer yet"]}`, 3, "unknown: no answer yet"},
 		{"[]", `{"verdict":"of a later release"}`, 3, ""},
-		{"[]", "", 3, "older releases"},
-		{warning, "", 1, "(guest,"},
-		{"", "", 3, ""},
+		{"[]", "", 3, ""},
+		{"", `{"verdict":"ok"}`, 3, ""},
 	} {
 		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			body := map[string]string{"/api/problems": c.problems, "/api/status": c.status}[r.URL.Path]
@@ -46,7 +45,7 @@ func TestProblemsCheckExitsAsAMonitoringPlugin(t *testing.T) {
 		if exit.code != c.code || (err == nil) != (c.code == 0) || !strings.Contains(out, c.prints) {
 			t.Errorf("%+v: exit code %d, %v, %q", c, exit.code, err, out)
 		}
-		if _, err := run("problems"); (err != nil) != (c.problems == "") || errors.As(err, &exit) {
+		if _, err := run("problems"); (err != nil) != (c.problems == "" || c.status == "") || errors.As(err, &exit) {
 			t.Errorf("%+v, without --check: %v", c, err)
 		}
 		node.Close()

@@ -16,7 +16,7 @@ import (
 func vhostsCommand() *cobra.Command {
 	return group("vhosts", "Manage virtual hosts", listVhosts(), addVhost(), moveVhost(), restoreVhost(),
 		showVerb("Show a virtual host's settings, placement and totals", adminclient.VhostPath),
-		deleteVhost())
+		deleteVhost(), limitsCommand("vhost", "max-connections and max-queues"))
 }
 
 func deleteVhost() *cobra.Command {
@@ -24,12 +24,12 @@ func deleteVhost() *cobra.Command {
 	var yes bool
 	cmd = verb("delete NAME", "Delete a virtual host and everything in it, and close its connections", cobra.ExactArgs(1),
 		func(c *client, args []string) error {
-			if in := cmd.InOrStdin(); !yes && isTerminal(in) && isTerminal(c.out) && !c.agrees(in, c.deletionQuestion(args[0])) {
+			if c.asks(cmd, yes) && !c.agrees(cmd.InOrStdin(), c.deletionQuestion(args[0])) {
 				return errors.New("nothing was deleted: answer y, or add --yes")
 			}
 			return c.Delete(adminclient.VhostPath(args[0]))
 		})
-	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt that appears on a terminal")
+	cmd.Flags().BoolVar(&yes, "yes", false, skipPromptHelp)
 	return cmd
 }
 
@@ -89,9 +89,7 @@ func addVhost() *cobra.Command {
 			v.Description = &description
 			v.Tags = &all
 			v.DefaultQueueType = &kind
-			if fragments != 1 { // the default is omitted, because older servers do not know the field
-				v.Fragments = &fragments
-			}
+			v.Fragments = &fragments
 			return c.Put(adminclient.VhostPath(args[0]), v)
 		})
 	cmd.Flags().StringVar(&description, "description", "", "description of the vhost")

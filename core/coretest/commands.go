@@ -76,6 +76,8 @@ func (l *line) control() entry.Command {
 		return &entry.Relax{On: l.flag("on")}
 	case "consumer-timeout":
 		return &entry.ConsumerTimeout{Millis: l.signed("millis")}
+	case "client-rules":
+		return &entry.ClientRules{Prefetch: uint32(l.signed("prefetch")), RelaxedChecks: l.flag("relaxed")}
 	case "quorum-rules":
 		_, hasLimit := l.values["limit"]
 		return &entry.QuorumRules{
@@ -123,6 +125,10 @@ func (l *line) control() entry.Command {
 		return l.attach()
 	case "session-close":
 		return &entry.SessionClose{Session: l.number("session"), Text: l.values["text"]}
+	case "hand-over":
+		return &entry.SessionHandOver{
+			Session: l.number("session"), Epoch: l.number("epoch"), Text: l.values["text"], User: l.values["user"],
+		}
 	}
 	return nil
 }
@@ -169,6 +175,8 @@ func (l *line) channelCommand(ref entry.Ref) entry.Command {
 		return &entry.Answered{Ref: ref}
 	case "abandoned":
 		return &entry.Abandoned{Ref: ref}
+	case "revoked":
+		return &entry.Revoked{Ref: ref}
 	case "unreadable":
 		return &entry.Unreadable{Ref: ref, End: l.flag("end")}
 	case "status":
@@ -229,6 +237,12 @@ func (l *line) topology(ref entry.Ref) entry.Command {
 		return &entry.QueuePurge{Ref: ref, Name: l.values["name"], NoWait: l.flag("no-wait")}
 	case "move":
 		return &entry.Move{Ref: ref, Queue: l.values["queue"], To: l.values["to"]}
+	case "remove":
+		return &entry.Remove{Ref: ref, Queue: l.values["queue"], Number: l.number("number")}
+	case "delay-end":
+		return &entry.DelayEnd{Ref: ref, Queue: l.values["queue"], Delay: l.number("delay")}
+	case "tally":
+		return &entry.Tally{Ref: ref, Action: l.number("action")}
 	case "pause", "unpause":
 		return &entry.QueuePause{Ref: ref, Name: l.values["name"], Paused: l.verb == "pause"}
 	case "bind":
@@ -252,15 +266,21 @@ func (l *line) delivery(ref entry.Ref) entry.Command {
 		return &entry.Get{Ref: ref, Queue: l.values["queue"], NoAck: l.flag("no-ack")}
 	case "publish":
 		inPieces := l.flag("in-pieces") || l.flag("fragmented") // the second is the released spelling
-		return &entry.Publish{Ref: ref, Mandatory: l.flag("mandatory"), Fragmented: inPieces, First: l.flag("first"),
+		x := &entry.Publish{Ref: ref, Mandatory: l.flag("mandatory"), Fragmented: inPieces, First: l.flag("first"),
 			DedupID: []byte(l.values["id"]), Publisher: []byte(l.values["publisher"]), Sequence: l.number("sequence"), Record: l.record(),
-			Trace: []byte(l.values["trace"])}
+			Trace: []byte(l.values["trace"]), Presettled: l.flag("presettled")}
+		if sum := l.number("checksum"); sum != 0 {
+			x.SetChecksum(sum, nil)
+		}
+		return x
 	case "fragment": // the released spelling
 		return &entry.Fragment{Ref: ref, Piece: []byte(l.values["piece"])}
 	case "piece":
 		return &entry.Fragment{Ref: ref, Piece: []byte(l.values["body"])}
 	case "recover":
 		return &entry.Recover{Ref: ref, Requeue: !l.flag("no-requeue"), NoWait: l.flag("no-wait")}
+	case "unsent":
+		return &entry.Unsent{Ref: ref, Written: l.tag()}
 	case "written":
 		return &entry.Written{Ref: ref, Tag: l.tag()}
 	}

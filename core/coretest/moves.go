@@ -1,6 +1,7 @@
 package coretest
 
 import (
+	"math"
 	"strconv"
 
 	"github.com/understudy-mq/understudy/core"
@@ -30,6 +31,13 @@ func (d *Driver) Moves(vhost, from, to string, choose func(*core.MessageInfo) bo
 			continue
 		}
 		run = entry.AppendMoved(run, x.Number, x.HeadFor(to, destination.GroupSource(), d.Content(x.Loc, x.Size)))
+	}
+	letters, _, _ := d.Machine.Holdings(core.HoldingSearch{Vhost: vhost, Queue: from, Delayed: true, Letters: true}, math.MaxInt)
+	for _, x := range letters {
+		if choose(&x.MessageInfo) {
+			head := x.HeadFor(to, destination.GroupSource(), d.Content(x.Loc, x.Size))
+			run = entry.AppendMoved(run, core.MoveNumber(x.Number, x.Delay), head)
+		}
 	}
 	return run
 }

@@ -204,6 +204,9 @@ var kindNames = map[entry.Kind]string{
 	entry.KindQueueDeclare:    "queue",
 	entry.KindQueueDelete:     "queue-delete",
 	entry.KindQueuePurge:      "purge",
+	entry.KindRemove:          "remove",
+	entry.KindDelayEnd:        "delay-end",
+	entry.KindTally:           "tally",
 	entry.KindQueueBind:       "bind",
 	entry.KindQueueUnbind:     "unbind",
 	entry.KindConsume:         "consume",
@@ -375,7 +378,9 @@ func counts(e *core.Effect) string {
 	switch e.Command {
 	case entry.KindQueueDeclare:
 		return fmt.Sprintf(" %s messages=%d consumers=%d", e.Name, e.Messages, e.Consumers)
-	case entry.KindQueueDelete, entry.KindQueuePurge:
+	case entry.KindTally:
+		return fmt.Sprintf(" total=%d", e.Count)
+	case entry.KindQueueDelete, entry.KindQueuePurge, entry.KindRemove, entry.KindDelayEnd:
 		return fmt.Sprintf(" messages=%d", e.Messages)
 	case entry.KindMove:
 		return fmt.Sprintf(" moved=%d left=%d", e.Messages, e.Consumers)

@@ -78,8 +78,6 @@ func (s *Standby) Follow(inner []byte, fingerprint uint64) {
 	own.Stamp = l.Stamp
 	own.SourceFence = l.SourceFence
 	own.Rewound = l.Rewound
-	//lint:ignore SA1019 The deprecated copy changes with SourceFence.
-	own.SourceGate = l.SourceFence
 	own.SourceGuard = l.SourceGuard
 	if l.Generation.Cluster == l.Source { // the primary was revived
 		own.Generation = l.Generation

@@ -25,7 +25,7 @@ func (x *AttachClient) code(c *coder) {
 	c.u64(&x.Parent)
 }
 
-// KindAttachOwned needs feature.ExternalUsers.
+// KindAttachOwned is the kind of AttachOwned.
 const KindAttachOwned = KindAttachClient + 1
 
 // AttachOwned is an AttachClient that also identifies an external user, and lists the queues that

@@ -205,7 +205,8 @@ type (
 	// PublisherBytesMax) and Sequence (from 1); anonymous sessions ignore these. A duplicate is
 	// confirmed and dropped. A Sequence too far below the publisher's highest to check is nacked. A
 	// nacked or unroutable message may be sent again. The encoder removes the corresponding headers
-	// from Record, so that a consumer cannot republish them by accident.
+	// from Record, so that a consumer cannot republish them by accident. With a Checksum, only the
+	// same message is a duplicate.
 	Publish struct {
 		Ref
 		Mandatory, Fragmented bool
@@ -227,6 +228,10 @@ type (
 		// Lifetime, unless it is 0, replaces the effect of the message's expiration. It is in milliseconds,
 		// and needs Queue and feature.UnchangedMoves.
 		Lifetime uint64
+
+		// Presettled is set if the publisher learns no outcome, although its channel is in confirm mode. It
+		// excludes Retain and Receipt.
+		Presettled bool
 	}
 	// Fragment carries a piece (at most 1 MiB) of a big message's body, ahead of its Publish.
 	Fragment struct {
@@ -372,8 +377,11 @@ var makers = [256]func() Command{
 	KindAnswered:             func() Command { return new(Answered) },
 	KindAbandoned:            func() Command { return new(Abandoned) },
 	KindUnreadable:           func() Command { return new(Unreadable) },
+	KindUnsent:               func() Command { return new(Unsent) },
 	KindSessionStatus:        func() Command { return new(SessionStatus) },
 	KindSessionClose:         func() Command { return new(SessionClose) },
+	KindRevoked:              func() Command { return new(Revoked) },
+	KindSessionHandOver:      func() Command { return new(SessionHandOver) },
 	KindLinkAttach:           func() Command { return new(LinkAttach) },
 	KindLinkAccept:           func() Command { return new(LinkAccept) },
 	KindLinkCancel:           func() Command { return new(LinkCancel) },
@@ -405,6 +413,7 @@ var makers = [256]func() Command{
 	KindCopyStep:             func() Command { return new(CopyStep) },
 	KindCopyContent:          func() Command { return new(CopyContent) },
 	KindCopyState:            func() Command { return new(CopyState) },
+	KindRestoreReplace:       func() Command { return new(RestoreReplace) },
 	KindRestorePut:           func() Command { return new(RestorePut) },
 	KindRestorePart:          func() Command { return new(RestorePart) },
 	KindCredit:               func() Command { return new(Credit) },
@@ -415,6 +424,7 @@ var makers = [256]func() Command{
 	KindRetainedRead:         func() Command { return new(RetainedRead) },
 	KindRetainedDelete:       func() Command { return new(RetainedDelete) },
 	KindReplicationMode:      func() Command { return new(ReplicationMode) },
+	KindClientRules:          func() Command { return new(ClientRules) },
 	KindQuorumRules:          func() Command { return new(QuorumRules) },
 	KindQuotas:               func() Command { return new(Quotas) },
 	KindAttachWill:           func() Command { return new(AttachWill) },
@@ -434,6 +444,7 @@ var makers = [256]func() Command{
 	KindAttachLeased:         func() Command { return new(AttachLeased) },
 	KindWatchStalls:          func() Command { return new(WatchStalls) },
 	KindWaiting:              func() Command { return new(Waiting) },
+	KindKeepPieces:           func() Command { return new(KeepPieces) },
 	KindLeaseUpdate:          func() Command { return new(LeaseUpdate) },
 	KindRedo:                 func() Command { return new(Redo) },
 	KindReinstate:            func() Command { return new(Reinstate) },
@@ -444,6 +455,7 @@ var makers = [256]func() Command{
 	KindAttachClient:         func() Command { return new(AttachClient) },
 	KindMove:                 func() Command { return new(Move) },
 	KindQueuePause:           func() Command { return new(QueuePause) },
+	KindTally:                func() Command { return new(Tally) },
 	KindRemove:               func() Command { return new(Remove) },
 	KindDelayEnd:             func() Command { return new(DelayEnd) },
 	KindSubscriberOpen:       func() Command { return new(SubscriberOpen) },

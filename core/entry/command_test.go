@@ -5,10 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/golden"
+	"github.com/understudy-mq/understudy/internal/testing/golden"
 )
 
 // known returns all defined command kinds. The gaps between the ranges are reserved.
@@ -35,13 +36,14 @@ func known() []Kind {
 		{KindRelax, KindRelax + 1},
 		{KindDrain, KindEcho + 1},
 		{KindAttachLeased, KindReinstate + 1},
-		{KindConsumerTimeout, KindConsumerTimeout + 1},
+		{KindConsumerTimeout, KindClientRules + 1},
 		{KindWatchStalls, KindWaiting + 1},
 		{KindQuorumRules, KindReplicationMode + 1},
 		{KindSubscriberOpen, KindSubscriberSent + 1},
 		{KindRetainedRead, KindAttachWill + 1},
 		{KindSyncPoint, KindSyncPoint + 1},
-		{KindRemove, KindDelayEnd + 1},
+		{KindTally, KindDelayEnd + 1},
+		{KindRestoreReplace, KindKeepPieces + 1},
 	} {
 		for k := r[0]; k < r[1]; k++ {
 			all = append(all, k)
@@ -204,8 +206,7 @@ var hot = []struct {
 	append func([]byte, Command) []byte // nil if the command has no specialized encoder
 }{
 	{func() Command { return new(Publish) },
-		func(b []byte, c Command) ([]byte, error) { return DecodePublish(b, c.(*Publish)) },
-		func(b []byte, c Command) []byte { return AppendPublish(b, c.(*Publish)) }},
+		func(b []byte, c Command) ([]byte, error) { return DecodePublish(b, c.(*Publish)) }, nil},
 	{func() Command { return new(Settle) },
 		func(b []byte, c Command) ([]byte, error) { return DecodeSettle(b, c.(*Settle)) },
 		func(b []byte, c Command) []byte { return AppendSettle(b, c.(*Settle)) }},
@@ -258,7 +259,8 @@ func TestEncodedBytesNeverChange(t *testing.T) {
 	var got strings.Builder
 	for _, cmd := range commands(t) {
 		fmt.Fprintf(&got, "%d %s\n  zero %x\n", cmd.Kind(), name(cmd), Append(nil, cmd))
-		for n, l := range leaves(cmd) {
+		// Title came later, and would change the values of the fields after it.
+		for n, l := range slices.DeleteFunc(leaves(cmd), func(l leaf) bool { return l.name == "Title" }) {
 			fill(t, l, n)
 			fmt.Fprintf(&got, "  %s %x\n", l.name, Append(nil, cmd))
 			l.value.SetZero()
@@ -275,6 +277,7 @@ func TestEncodedBytesNeverChange(t *testing.T) {
 		Inner:       []byte("inner"),
 	}
 	fmt.Fprintf(&got, "replay %x\n", AppendReplay(nil, &replay))
+	fmt.Fprintf(&got, "title %x\n", Append(nil, &Attach{Connection: "c", Title: "t"}))
 	fmt.Fprintf(&got, "rolling hash %x\n", Origin().Next(2, []byte("data")).Next(3, nil).Hash)
 	golden.Check(t, "testdata/commands.golden", got.String())
 }

@@ -1,6 +1,6 @@
 package entry
 
-// KindCredit needs feature.AMQP10.
+// KindCredit is the kind of Credit.
 const KindCredit Kind = 128
 
 // Credit carries an AMQP 1.0 receiver's credit, as the total number of deliveries allowed since the

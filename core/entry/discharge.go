@@ -1,6 +1,6 @@
 package entry
 
-// KindDischarge needs feature.Discharge.
+// KindDischarge is the kind of Discharge.
 const KindDischarge = KindCredit + 1
 
 // Discharge commits an AMQP 1.0 transaction: the pending work of a transactional channel, and

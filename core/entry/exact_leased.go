@@ -105,3 +105,12 @@ func (x *Reinstate) code(c *coder) {
 	c.str(&x.Queue)
 	c.boolean(&x.NoAck)
 }
+
+// KindKeepPieces needs feature.KeptPieces.
+const KindKeepPieces Kind = 251
+
+// KeepPieces says that the client of an exact session will not resend the channel's Fragment commands so far.
+type KeepPieces struct{ Ref }
+
+// Kind implements Command.
+func (*KeepPieces) Kind() Kind { return KindKeepPieces }

@@ -2,7 +2,7 @@ package entry
 
 import "encoding/binary"
 
-// The commands of fragmented vhosts. All need feature.Fragments.
+// The commands of fragmented vhosts.
 const (
 	KindFragmentedPut Kind = iota + 160
 	KindFragmentedFound

@@ -18,6 +18,8 @@ const (
 	publishTrace
 	publishQueue
 	publishTopic // needs feature.Subscribers
+
+	plainFlags = publishMandatory | publishTopic // of the fast paths, if Retain and Receipt are zero
 )
 
 // TraceBytesMax bounds a Publish's Trace.
@@ -43,6 +45,7 @@ func (x *Publish) head(c *coder) {
 		x.Lifetime = 0
 		x.Retain = false
 		x.Receipt = 0
+		x.Presettled = false
 	}
 	if flags&publishDedupID != 0 {
 		c.bytes(&x.DedupID)
@@ -60,6 +63,7 @@ func (x *Publish) head(c *coder) {
 	if flags&publishTopic != 0 {
 		c.boolean(&x.Retain)
 		c.u32((*uint32)(&x.Receipt))
+		x.Presettled = !x.Retain && x.Receipt == 0 // no flag is left, and every release reads this form
 	}
 }
 
@@ -87,8 +91,39 @@ func (x *Publish) Ordered() bool {
 	return len(x.DedupID) > 0 && string(x.Publisher) == PublisherOrdered
 }
 
+// SetChecksum adds the checksum of its message to a publish with a DedupID or a Sequence. No flag is left
+// for it, so it takes the field that the publish does not use. Older feature levels ignore it beside a
+// DedupID. Beside a Sequence it needs feature.ResendChecksums, and is appended to buffer.
+func (x *Publish) SetChecksum(sum uint64, buffer []byte) {
+	if len(x.DedupID) > 0 {
+		x.Publisher = nil
+		x.Sequence = sum
+	} else {
+		x.DedupID = binary.BigEndian.AppendUint64(buffer, sum)
+	}
+}
+
+// Checksum is the inverse of SetChecksum. sum is 0 if there is none. numbered is set if Publisher and
+// Sequence identify the publish.
+func (x *Publish) Checksum() (sum uint64, numbered bool) {
+	switch {
+	case len(x.Publisher) == 0:
+		return x.Sequence, false
+	case len(x.DedupID) == 8 && x.Sequence > 0:
+		return binary.BigEndian.Uint64(x.DedupID), true
+	}
+	return 0, false
+}
+
 // Marked reports whether the publish has a deduplication id, publisher or sequence number.
 func (x *Publish) Marked() bool { return len(x.DedupID) > 0 || len(x.Publisher) > 0 || x.Sequence > 0 }
+
+// SetNackless marks a publish of a subscriber session whose client has no negative acknowledgement. A full queue then takes the
+// message from no other queue, but still prevents its confirm. No flag is left, and such a session has no other use for First.
+func (x *Publish) SetNackless() { x.First = true }
+
+// Nackless reports whether SetNackless was called, for a publish of a subscriber session.
+func (x *Publish) Nackless() bool { return x.First }
 
 func (x *Publish) flags() (flags uint8) {
 	if x.Mandatory {
@@ -112,7 +147,7 @@ func (x *Publish) flags() (flags uint8) {
 	if len(x.Queue) > 0 || x.Lifetime != 0 {
 		flags |= publishQueue
 	}
-	if x.Retain || x.Receipt != 0 {
+	if x.Retain || x.Receipt != 0 || x.Presettled {
 		flags |= publishTopic
 	}
 	return flags
@@ -131,8 +166,8 @@ func DecodePublish(b []byte, x *Publish) ([]byte, error) {
 	return c.buf, c.err
 }
 
-// decodePlain is the fast path for a well-formed Publish without optional fields. It returns false
-// for any other.
+// decodePlain is the fast path for a well-formed Publish without optional fields, except Presettled.
+// It returns false for any other.
 func (x *Publish) decodePlain(b []byte) (rest []byte, ok bool) {
 	var n [5]uint64 // session, epoch, channel, flags, length
 	at := 1
@@ -143,8 +178,12 @@ func (x *Publish) decodePlain(b []byte) (rest []byte, ok bool) {
 		case b[at] < 0x80:
 			n[i] = uint64(b[at])
 			at++
-		case i == 3: // flags are one byte
-			return nil, false
+		case i == 3: // flags are one byte, and this one has publishTopic
+			if at+2 >= len(b) || b[at+1]|b[at+2] != 0 {
+				return nil, false
+			}
+			n[i] = uint64(b[at])
+			at += 3
 		default:
 			v, width := binary.Uvarint(b[at:])
 			if width <= 0 {
@@ -154,7 +193,7 @@ func (x *Publish) decodePlain(b []byte) (rest []byte, ok bool) {
 			at += width
 		}
 	}
-	if n[2] > math.MaxUint16 || n[3]&^publishMandatory != 0 || n[4] == 0 || n[4] > uint64(len(b)-at) {
+	if n[2] > math.MaxUint16 || n[3]&^plainFlags != 0 || n[4] == 0 || n[4] > uint64(len(b)-at) {
 		return nil, false
 	}
 	end := at + int(n[4])
@@ -162,7 +201,8 @@ func (x *Publish) decodePlain(b []byte) (rest []byte, ok bool) {
 	x.Session = n[0]
 	x.Epoch = n[1]
 	x.Channel = uint16(n[2])
-	x.Mandatory = n[3] != 0
+	x.Mandatory = n[3]&publishMandatory != 0
+	x.Presettled = n[3]&publishTopic != 0
 	x.Record = b[at:end:end]
 	return b[end:], true
 }
@@ -181,19 +221,16 @@ func DecodeWritten(b []byte, x *Written) ([]byte, error) {
 	return c.buf, c.err
 }
 
-// AppendPublish is Append for a *Publish, without allocation beyond dst's growth.
-func AppendPublish(dst []byte, x *Publish) []byte {
-	c := coder{buf: append(dst, byte(KindPublish)), encoding: true}
-	x.code(&c)
-	return c.buf
-}
-
 // AppendPublishHead encodes a Publish without its record, so that the caller can append the
 // recordBytes bytes in place. It ignores x.Record.
 func AppendPublishHead(dst []byte, x *Publish, recordBytes int) []byte {
-	if flags := x.flags(); flags&^publishMandatory == 0 {
+	if flags := x.flags(); flags&^plainFlags == 0 && !x.Retain && x.Receipt == 0 {
 		dst = binary.AppendUvarint(binary.AppendUvarint(append(dst, byte(KindPublish)), x.Session), x.Epoch)
-		return binary.AppendUvarint(append(binary.AppendUvarint(dst, uint64(x.Channel)), flags), uint64(recordBytes))
+		dst = append(binary.AppendUvarint(dst, uint64(x.Channel)), flags)
+		if x.Presettled {
+			dst = append(dst, 0, 0)
+		}
+		return binary.AppendUvarint(dst, uint64(recordBytes))
 	}
 	c := coder{buf: append(dst, byte(KindPublish)), encoding: true}
 	x.head(&c)

@@ -4,15 +4,7 @@ import "fmt"
 
 // Level is the newest feature level that this code supports. A group's level determines which
 // commands its log may contain. It starts at 0, and LevelRaise raises it.
-const Level = 7
-
-// These released names of feature levels remain for compatibility. The table in internal/feature
-// lists the changes of each level, and code asks for a row of that table.
-const (
-	LevelStreams = 2
-	LevelGuards  = 3
-	LevelReports = 4
-)
+const Level = 8
 
 // LevelRaise raises a group's feature level, which later entries may then require. This control
 // command is proposed once all members of the cluster and of its standbys support the level. It

@@ -1,6 +1,6 @@
 package entry
 
-// KindModify needs feature.AMQP10.
+// KindModify is the kind of Modify.
 const KindModify = KindDischarge + 1
 
 // Modify is a Settle that can also annotate or delay the messages, for the modified outcome of AMQP

@@ -5,15 +5,15 @@ import (
 	"fmt"
 )
 
-// These kinds need feature.QueueMoveAndPause.
+// The kinds of Move and QueuePause.
 const (
 	KindMove Kind = iota + KindCredit + 8
 	KindQueuePause
 )
 
 type (
-	// Move transfers ready messages to another queue of the vhost, each atomically and with a new
-	// number. Messages that have left the queue are skipped, so the command is safe to repeat. In the
+	// Move transfers ready messages and waiting dead letters to another queue of the vhost, each atomically and with a
+	// new number. Messages that have left the queue are skipped, so the command is safe to repeat. In the
 	// reply, Messages counts those moved, and Consumers those for which the destination had no room.
 	Move struct {
 		Ref
@@ -46,7 +46,7 @@ func (x *QueuePause) code(c *coder) {
 }
 
 // AppendMoved adds a message to Move.Messages. head is the routing part of its record
-// (core.HeadOf), which restores the message as it was published, apart from its dead-letter
+// (core.MessageInfo.HeadFor), which restores the message as it was published, apart from its dead-letter
 // history. Only a dead letter may have an empty head, which leaves it unchanged.
 func AppendMoved(dst []byte, number uint64, head []byte) []byte {
 	dst = binary.AppendUvarint(dst, number)

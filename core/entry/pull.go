@@ -2,7 +2,7 @@ package entry
 
 import "encoding/binary"
 
-// The commands that move messages between the fragments of a vhost. They need feature.Fragments,
+// The commands that move messages between the fragments of a vhost. They
 // belong to no session, and may be repeated, delayed or lost. Vhost is the vhost's number in the
 // group that applies the command. A fragment is named by its group.
 const (

@@ -1,12 +1,17 @@
 package entry
 
+import "strings"
+
 // The kinds of command about named sessions.
 const (
 	KindAnswered Kind = iota + 80
 	KindSessionStatus
 	KindSessionClose
-	KindAbandoned  // needs feature.AbandonedDeliveries
-	KindUnreadable // needs feature.UnreadableDeliveries
+	KindAbandoned       // needs feature.AbandonedDeliveries
+	KindUnreadable      // needs feature.UnreadableDeliveries
+	KindUnsent          // needs feature.UnsentDeliveriesReturn
+	KindSessionHandOver // needs feature.SessionHandOver
+	KindRevoked         // needs feature.SessionHandOver
 	kindSessionsEnd
 )
 
@@ -57,6 +62,8 @@ type (
 		// VhostID prevents attaching to a later vhost with the same name. "" accepts any vhost with the
 		// name.
 		VhostID string
+		// Title is the name that the client has given its connection. It needs feature.ConnectionTitles.
+		Title string
 	}
 	// Detach says that the connection is lost, for whatever reason but an orderly close: an anonymous
 	// session ends with it, a named one lives on until its expiry.
@@ -84,19 +91,60 @@ type (
 		Session uint64
 		Text    string
 	}
+	// Revoked reports that the node ends a channel, or with channel 0 the connection, because the user has lost
+	// access. No delivery counts as failed, and auto-delete queues are spared as in a crash. The channel fails, and
+	// awaits its ChannelClose. For a connection it has the effect of a Detach, or in an exact session of an End.
+	Revoked struct{ Ref }
+	// SessionHandOver takes a named session from its user. Its connection is closed with Text, its will
+	// is cancelled, and it gives up what it holds of other queues than its own. It keeps those, its
+	// subscriptions and its deduplication ids until it expires. A session that only stands for a sidecar's
+	// connection ends instead, as with Revoked.
+	SessionHandOver struct {
+		Session uint64
+		Epoch   uint64 // if it is not 0, a session that has had another connection since is spared
+		Text    string
+		// User and Owner are those who get the session. Without a User it waits for one under its former name.
+		User, Owner string
+	}
 )
+
+// RevokedConnection is the connection name of a session between a SessionHandOver and its next attach.
+const RevokedConnection = "(access revoked)"
+
+// Kind implements Command.
+func (*SessionHandOver) Kind() Kind { return KindSessionHandOver }
+
+func (x *SessionHandOver) code(c *coder) {
+	c.u64(&x.Session)
+	c.u64(&x.Epoch)
+	c.str(&x.Text)
+	c.str(&x.User)
+	c.str(&x.Owner)
+}
 
 func (*Answered) Kind() Kind      { return KindAnswered }
 func (*Abandoned) Kind() Kind     { return KindAbandoned }
+func (*Revoked) Kind() Kind       { return KindRevoked }
 func (*SessionStatus) Kind() Kind { return KindSessionStatus }
 func (*SessionClose) Kind() Kind  { return KindSessionClose }
+
+// titleSeparator lets an Attach's Title share the field of its Connection, which never has these bytes. A
+// field of its own would need a new kind for each of the commands that embed an Attach.
+const titleSeparator = "\x00\xff"
 
 func (x *Attach) code(c *coder) {
 	c.u64(&x.Request)
 	c.str(&x.Vhost)
 	c.str(&x.User)
 	c.str(&x.Key)
-	c.str(&x.Connection)
+	names := x.Connection
+	if x.Title != "" {
+		names += titleSeparator + x.Title
+	}
+	c.str(&names)
+	if !c.encoding {
+		x.Connection, x.Title, _ = strings.Cut(names, titleSeparator)
+	}
 	c.str(&x.Process)
 	c.u32(&x.Expiry)
 	x.Expect.code(c)
@@ -108,6 +156,7 @@ func (x *Attach) code(c *coder) {
 }
 func (x *Answered) code(c *coder)      { x.Ref.code(c) }
 func (x *Abandoned) code(c *coder)     { x.Ref.code(c) }
+func (x *Revoked) code(c *coder)       { x.Ref.code(c) }
 func (x *SessionStatus) code(c *coder) { x.Ref.code(c) }
 func (x *SessionClose) code(c *coder) {
 	c.u64(&x.Session)

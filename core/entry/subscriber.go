@@ -41,12 +41,32 @@ type Subscription struct {
 	Shared          bool   // other sessions may consume from the queue
 	BestEffort      bool   // deliveries use ChannelBestEffort
 	NoLocal         bool   // the session's own publishes are skipped
-	Options         uint64 // stored for the endpoint, except OptionNarrow
+	Options         uint64 // stored for the endpoint, except OptionNarrow and the size limit
 }
 
 // OptionNarrow is the bit of Subscription.Options that restricts a subscription to the topics whose
 // routing keys match Key. It is set if topic permissions grant the user no more than that.
 const OptionNarrow uint64 = 1 << 63
+
+// The size limit of a shared subscription is in the 23 bits of its Options below OptionNarrow.
+const (
+	sizeShift = 40
+	sizeUnit  = 32
+	sizeMask  = 1<<23 - 1
+)
+
+// SetSizeLimit states that the client of a new shared subscription takes no larger message. A limit near 256 MiB counts as none.
+func (x *Subscription) SetSizeLimit(bytes uint64) {
+	if units := bytes/sizeUnit + 1; units <= sizeMask {
+		x.Options |= units << sizeShift
+	}
+}
+
+// SizeLimit returns the limit of SetSizeLimit, rounded down, and whether there is one.
+func (x *Subscription) SizeLimit() (bytes uint64, ok bool) {
+	units := x.Options >> sizeShift & sizeMask
+	return (units - 1) * sizeUnit, units > 0
+}
 
 // DeliveryChannel returns the channel of the subscription's deliveries.
 func (x *Subscription) DeliveryChannel() uint16 {

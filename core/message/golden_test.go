@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/golden"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/testing/golden"
 )
 
 // The golden file has an encoded record for each form, under the form's number.

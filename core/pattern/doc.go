@@ -10,5 +10,5 @@
 //
 // Concurrency: a Pattern is safe for concurrent use.
 //
-// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
+// Not a supported API: the exported names exist for Understudy's own use, and may change.
 package pattern

@@ -12,5 +12,5 @@
 //
 // Concurrency: a Selector is safe for concurrent use.
 //
-// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
+// Not a supported API: the exported names exist for Understudy's own use, and may change.
 package selector

@@ -80,9 +80,15 @@ func (d *DB) uses(path string) bool {
 
 func (d *DB) checkFile(path string, reads *pacedFile) error {
 	if m := d.manifest.Load(); m != nil && m.path == path {
-		return cmp.Or(m.check(d.plainFS, reads), atrest.CheckHeader(d.plainFS, path))
+		if err := m.check(d.plainFS, reads); err != nil {
+			return err
+		}
+		return atrest.CheckHeader(d.plainFS, path)
 	}
-	return cmp.Or(checkTable(d.plainFS, path, reads), atrest.CheckHeader(d.plainFS, path))
+	if err := checkTable(d.plainFS, path, reads); err != nil {
+		return err
+	}
+	return atrest.CheckHeader(d.plainFS, path)
 }
 
 // StillDamaged reads a file of Damaged again, and takes it off that list if it is intact. It must precede each
@@ -131,7 +137,10 @@ func unpaced() *pacedFile { return &pacedFile{pace: func(int) error { return nil
 
 // ReadAt implements io.ReaderAt.
 func (f *pacedFile) ReadAt(b []byte, offset int64) (int, error) {
-	if f.stopped = cmp.Or(f.stopped, f.pace(len(b))); f.stopped != nil {
+	if f.stopped != nil {
+		return 0, f.stopped
+	}
+	if f.stopped = f.pace(len(b)); f.stopped != nil {
 		return 0, f.stopped
 	}
 	return damage.ReadAt(f.File, b, offset)
@@ -216,16 +225,25 @@ func RestoreSmallFiles(fs vfs.FS, dir string, found *damage.Registry) error {
 			manifest = name
 		}
 		if strings.HasSuffix(name, ".log") {
-			err = cmp.Or(err, removeBadWAL(fs, fs.PathJoin(dir, name), found))
+			if err == nil {
+				err = removeBadWAL(fs, fs.PathJoin(dir, name), found)
+			}
 		}
 		if strings.HasPrefix(name, optionsPrefix) {
-			err = cmp.Or(err, removeBadOptions(fs, fs.PathJoin(dir, name), found))
+			if err == nil {
+				err = removeBadOptions(fs, fs.PathJoin(dir, name), found)
+			}
 		}
 	}
 	if manifest == "" || !slices.ContainsFunc(names, isTable) {
 		return err // the store is being created
 	}
-	err = cmp.Or(err, removeOutdatedMarkers(fs, dir, names), restoreMarker(fs, dir, formatMarker, format.String(), found))
+	if err == nil {
+		err = removeOutdatedMarkers(fs, dir, names)
+	}
+	if err == nil {
+		err = restoreMarker(fs, dir, formatMarker, format.String(), found)
+	}
 	if err != nil || !isCurrent(manifest, names) {
 		return err
 	}

@@ -125,7 +125,7 @@ func (b *broker) setUp() {
 func publishes(n int, body string) (commands []byte) {
 	x := entry.Publish{Ref: channelOne, Record: coretest.Record("", "one", nil, body)}
 	for range n {
-		commands = entry.AppendPublish(commands, &x)
+		commands = entry.Append(commands, &x)
 	}
 	return commands
 }

@@ -18,5 +18,5 @@
 // from any goroutine, such as Applied, Durable, Conf, Content, Stage and View. A DB is safe for
 // concurrent use. Nothing may be used after Close.
 //
-// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
+// Not a supported API: the exported names exist for Understudy's own use, and may change.
 package store

@@ -14,7 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"github.com/understudy-mq/understudy/cmd/pagecache"
+	"github.com/understudy-mq/understudy/internal/testing/pagecache"
 )
 
 // go test ./core/store -run FaultOfTheDisk -v -timeout 40m -args -faults

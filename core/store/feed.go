@@ -7,7 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// The methods of this file implement replication.Feeder, and belong to the apply goroutine unless
+// The methods of this file implement replication.Machine, and belong to the apply goroutine unless
 // they say otherwise.
 
 // nobody is an id that no node has. A group collects effects for it in order to discard those for
@@ -150,4 +150,10 @@ func (g *Group) Vacate(index, term uint64) error {
 	g.setMachine(m)
 	g.machineMu.Unlock()
 	return g.become(state)
+}
+
+// Feed returns the fields of Fed that the gate of confirms needs.
+func (g *Group) Feed() (fed bool, index uint64, summary *core.Summary) {
+	f := g.Fed()
+	return f.Active, f.Index, f.Summary
 }

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/golden"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/testing/golden"
 )
 
 // The golden file pins the keys and a group's metadata rows; the state row starts with the format

@@ -350,7 +350,7 @@ func (g *Group) Incarnation(node uint64) (incarnation, nonce, seq uint64) {
 	return g.m.Incarnation(node)
 }
 
-// Relaxes implements replication.Relaxer: see core.Machine.Relaxes.
+// Relaxes implements replication.Machine: see core.Machine.Relaxes.
 func (g *Group) Relaxes() (class, now bool) {
 	g.View(func(m *core.Machine) { class, now = m.Relaxes() })
 	return class, now

@@ -15,7 +15,7 @@ import (
 func TestAGuardIsReportedBeforeTheNextEntryIsApplied(t *testing.T) {
 	b := newBroker(t, vfs.NewMem())
 	data := coretest.Entry(1, entry.Batch{
-		Commands: encode(&entry.LevelRaise{Level: entry.LevelGuards}, &entry.LinkGuard{Guard: entry.Guard{Number: 1}}),
+		Commands: encode(&entry.LevelRaise{Level: 3}, &entry.LinkGuard{Guard: entry.Guard{Number: 1}}),
 	})
 	b.must(b.g.Apply(b.log.append(data), 1, data))
 	if !slices.ContainsFunc(b.fx, setsGuard) {

@@ -421,6 +421,7 @@ func (g *Group) become(state stateMeta) error {
 	g.prepared = prepared{added: g.m.ReferencesAdded()}
 	g.fx.List = nil
 	g.fx.Linked = true
+	g.fx.Rebound = true
 	g.fx.Steps = nil
 	g.fx.Events = nil
 	g.fx.Taps = nil

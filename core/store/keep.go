@@ -1,7 +1,6 @@
 package store
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -64,7 +63,10 @@ func (g *Group) openStreams() error {
 	}
 	g.kept.set.KeepReplaced(func() bool { return !g.db.o.Disk.Read().Low() })
 	rows := storedRows{from: pebbleOf(g.db), g: g, generation: g.where.Load().generation}
-	err := cmp.Or(rows.loadFiles(g.kept.set), g.kept.owed.load(rows))
+	err := rows.loadFiles(g.kept.set)
+	if err == nil {
+		err = g.kept.owed.load(rows)
+	}
 	if err == nil {
 		err = g.kept.set.Loaded()
 	}

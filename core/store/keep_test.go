@@ -20,7 +20,7 @@ func newStreams(t testing.TB, fs vfs.FS) *broker {
 	b.open()
 	t.Cleanup(func() { b.close() })
 	b.apply(0, 0, encode(&entry.NodeUp{Node: 1, Nonce: 1}, &entry.VhostCreate{ID: "v", Name: "/"},
-		&entry.LevelRaise{Level: entry.LevelStreams}))
+		&entry.LevelRaise{Level: 2}))
 	b.do(&entry.Attach{Vhost: "/", Connection: "test"})
 	b.do(&entry.ChannelOpen{Ref: channelOne})
 	b.do(&entry.ChannelOpen{Ref: channelTwo}, &entry.TxSelect{Ref: channelTwo})

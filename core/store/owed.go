@@ -2,7 +2,6 @@ package store
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"encoding/gob"
 	"errors"
@@ -165,7 +164,7 @@ func (g *Group) FillOwnGaps(fill func(stream uint64, blocks []byte) error) (err 
 	}
 	err = w.Flush()
 	for _, stream := range incomplete {
-		err = cmp.Or(err, w.FillFromUnlisted(stream, stamps[stream]))
+		err = errors.Join(err, w.FillFromUnlisted(stream, stamps[stream]))
 	}
 	return err
 }

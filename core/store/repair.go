@@ -159,7 +159,10 @@ func (g *Group) repairContents(ctx context.Context, keys keyRange, between Betwe
 		return stopped
 	}
 	defer r.close()
-	if err := cmp.Or(err, g.db.flush()); err != nil { // an older checkpoint needs contents that these rows do not
+	if err != nil {
+		return err
+	}
+	if err := g.db.flush(); err != nil { // an older checkpoint needs contents that these rows do not
 		return err
 	}
 	zones, err := r.rows.zones(zoneMap{})
@@ -223,7 +226,7 @@ func (r *contentRepair) piece(ctx context.Context, refs []counted, end message.L
 	keys := contentKeys(g.id, r.rows.generation, locRange{r.done, end})
 	defer func() { r.done = end }()
 	if err := r.rows.scan(keys, func(_, _ []byte) error { return nil }); err == nil || ctx.Err() != nil {
-		return cmp.Or(ctx.Err(), r.ingest(ctx))
+		return errors.Join(ctx.Err(), r.ingest(ctx))
 	}
 	if r.out == nil {
 		f, err := g.db.plainFS.Create(r.path(), vfs.WriteCategoryUnspecified)

@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Below entry.LevelGuards an open transaction may be a row of any size.
+// Below feature level 3 an open transaction may be a row of any size.
 func TestARowThatIsLongerThanAFrameTravelsBySnapshot(t *testing.T) {
 	source := newBroker(t, vfs.NewMem())
 	source.apply(0, 0, encode(&entry.NodeUp{Node: 1, Nonce: 1}, &entry.VhostCreate{ID: "v", Name: "/"}))

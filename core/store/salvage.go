@@ -126,7 +126,10 @@ func (s *Salvage) StreamsIntact(fs vfs.FS, dir string, group uint64) (bool, erro
 	g := rows.g
 	g.m = coreMachine.make(group)
 	g.kept.set = streams.New(fs, fs.PathJoin(dir, strconv.FormatUint(group, 10)), nil)
-	if err := cmp.Or(loadRows(s.from.(*pebble.DB), g.m, group, rows.generation), rows.loadFiles(g.kept.set)); err != nil {
+	if err := loadRows(s.from.(*pebble.DB), g.m, group, rows.generation); err != nil {
+		return false, err
+	}
+	if err := rows.loadFiles(g.kept.set); err != nil {
 		return false, err
 	}
 	if err := g.expectStreams(); err != nil {
@@ -163,11 +166,17 @@ func (s *Salvage) CopyTo(to *DB, replace func(group uint64, size uint32) ([]byte
 	w := bulk{db: to, b: pebbleOf(to).NewBatch()}
 	defer w.close()
 	for _, id := range s.groups {
-		if err := cmp.Or(s.eachRow(id, w.set), s.copyContents(id, &w, replace)); err != nil {
+		if err := s.eachRow(id, w.set); err != nil {
+			return err
+		}
+		if err := s.copyContents(id, &w, replace); err != nil {
 			return err
 		}
 	}
-	return cmp.Or(w.commit(), to.flush())
+	if err := w.commit(); err != nil {
+		return err
+	}
+	return to.flush()
 }
 
 func (s *Salvage) copyContents(group uint64, w *bulk, replace func(group uint64, size uint32) ([]byte, error)) error {
@@ -201,7 +210,10 @@ func (s *Salvage) copyContents(group uint64, w *bulk, replace func(group uint64,
 			if damage.Classify(err) == damage.Damaged {
 				b, err = s.lostContent(group, c, replace)
 			}
-			if err := cmp.Or(err, w.set(contentKey(group, rows.generation, c.loc), b)); err != nil {
+			if err != nil {
+				return err
+			}
+			if err := w.set(contentKey(group, rows.generation, c.loc), b); err != nil {
 				return err
 			}
 		}

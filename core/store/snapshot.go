@@ -21,6 +21,7 @@ type Snapshot = interface {
 	Conf() []byte
 	io.WriterTo
 	WriteWhole(io.Writer) (int64, error)
+	Retained() int64
 	io.Closer
 }
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/pagecache"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/testing/pagecache"
 )
 
 func TestACompactionWithoutRoomLeavesTheDiskToCheckpoints(t *testing.T) {

@@ -19,7 +19,7 @@ siteName: "" # the site of this release
 expose:
   type: LoadBalancer # ClusterIP, if the clusters share a network or a service mesh
   annotations: {} # such as the one with which your cloud keeps a load balancer private
-  sourceRanges: [] # the networks that may connect, such as [10.0.0.0/8]; empty allows all
+  sourceRanges: [] # the networks that may connect, such as [10.0.0.0/8]; a LoadBalancer requires them
   loadBalancerClass: ""
 
 # Without secret: an existing Secret with the initial password of the user admin under the key `password`.
@@ -55,11 +55,12 @@ stopWaitSeconds: 604800
 # Existing Secrets with the keys tls.crt and tls.key, as cert-manager creates them. Renewed
 # certificates are reloaded without a restart.
 tls:
-  clientSecret: "" # for clients, on port 5671
+  clientSecret: "" # for clients, on port 5671; it closes port 5672 unless settings.amqp is set
   nodeSecret: "" # between nodes and for the backup; also needs ca.crt, of a CA that signs nothing else
   adminSecret: "" # for the admin port; also needs ca.crt, and the name RELEASE.NAMESPACE.svc.CLUSTERDOMAIN
 
 # An existing Secret with the key "secret", which protects the peer port without certificates.
+# It is required without secret and tls.nodeSecret.
 peerSecret: ""
 
 # Opens the peer port to the nodes only, and the metrics port to the release's namespace.
@@ -107,7 +108,7 @@ extraSecrets: {}
 # Node settings, written as in the settings file. For example:
 #   settings: {memory-high: 50%, max-message-bytes: 64MiB, log-format: json}
 # With tls.clientSecret, these settings admit only TLS clients with a certificate from the Secret's ca.crt:
-#   settings: {amqp: "off", tls-ca: /etc/understudy/client/ca.crt, tls-require-client-cert: true}
+#   settings: {tls-ca: /etc/understudy/client/ca.crt, tls-require-client-cert: true}
 # These settings turn on MQTT and STOMP, and add their ports to the Services and the NetworkPolicy:
 #   settings: {mqtt: "on", web-stomp: "on"}
 # The ports of extra-listeners need networkPolicy.extraPorts and a Service of your own.

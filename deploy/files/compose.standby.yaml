@@ -25,6 +25,7 @@ x-standby: &standby
   environment:
     <<: *link
     UNDERSTUDY_CLUSTER: 1=standby1:7400,2=standby2:7400,3=standby3:7400
+    UNDERSTUDY_PEER_SECRET: ${UNDERSTUDY_PEER_SECRET:?set it to a random secret for the nodes}
     UNDERSTUDY_STANDBY: "true"
     UNDERSTUDY_LINK_SOURCE: node1:7500,node2:7500,node3:7500
     UNDERSTUDY_LINK_TOKEN_FILE: /run/secrets/token

@@ -1,5 +1,6 @@
 # A three-node cluster on one host. It tolerates the failure of one node.
 #   docker load -i understudy_VERSION_linux_amd64_image.tar
+#   echo "UNDERSTUDY_PEER_SECRET=$(openssl rand -hex 32)" >> .env
 #   UNDERSTUDY_VERSION=VERSION UNDERSTUDY_PASSWORD=... docker compose up -d
 # Clients connect to localhost:5672, 5673 and 5674 as admin. The web UI is at http://localhost:15672.
 # UNDERSTUDY_BIND=0.0.0.0 opens the AMQP ports, which have no TLS, to other hosts.
@@ -9,6 +10,7 @@ x-node: &node
   stop_grace_period: 30s # longer than --drain-seconds, so that leadership is transferred first
   environment:
     UNDERSTUDY_CLUSTER: 1=node1:7400,2=node2:7400,3=node3:7400
+    UNDERSTUDY_PEER_SECRET: ${UNDERSTUDY_PEER_SECRET:?set it to a random secret for the nodes}
     UNDERSTUDY_DEFAULT_USER: admin
     UNDERSTUDY_DEFAULT_PASS: ${UNDERSTUDY_PASSWORD:?set it to the initial password of the user admin}
 

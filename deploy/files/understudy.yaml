@@ -12,10 +12,12 @@ default-pass-file: /etc/understudy/first-password
 admin: 127.0.0.1:15672
 
 # A three-node cluster tolerates one node failure. Set these before the first start, with a different
-# node-id and peer on each node:
+# node-id and peer on each node. All nodes need the same secret, from "openssl rand -hex 32", in a file
+# that the group understudy can read:
 # node-id: 1
 # peer: 10.0.0.1:7400
 # cluster: 1=10.0.0.1:7400,2=10.0.0.2:7400,3=10.0.0.3:7400
+# peer-secret-file: /etc/understudy/peer-secret
 
 # MQTT and STOMP are off unless they have an address:
 # mqtt: 127.0.0.1:1883

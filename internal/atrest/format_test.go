@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/golden"
+	"github.com/understudy-mq/understudy/internal/testing/golden"
 )
 
 func TestAnEncryptedFileLooksAsItsFormatSays(t *testing.T) {

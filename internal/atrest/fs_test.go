@@ -16,9 +16,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"github.com/understudy-mq/understudy/cmd/pagecache"
 	"github.com/understudy-mq/understudy/internal/atrest"
 	"github.com/understudy-mq/understudy/internal/atrest/atresttest"
+	"github.com/understudy-mq/understudy/internal/testing/pagecache"
 )
 
 const marker = "MARKER-in-clear."

@@ -32,7 +32,7 @@ type Dialer struct {
 // New returns a Dialer, which the caller must close.
 func New(o Options) *Dialer {
 	if o.Lookup == nil {
-		o.Lookup = lookupOn(platform.System{})
+		o.Lookup = LookupOn(platform.System{})
 	}
 	if o.Dial == nil {
 		o.Dial = platform.System{}.DialContext

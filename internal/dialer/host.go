@@ -11,7 +11,7 @@ import (
 // host's LookupNetIP still asks the name servers each time: with a remembered list of nodes, discovery
 // could overlook a cluster and found a second one.
 func On(host platform.Host) (_ platform.Host, closeDialer func()) {
-	d := New(Options{Lookup: lookupOn(host), Dial: host.DialContext})
+	d := New(Options{Lookup: LookupOn(host), Dial: host.DialContext})
 	host.Network = dialling{host, d}
 	return host, d.Close
 }

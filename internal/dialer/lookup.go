@@ -96,7 +96,8 @@ func unanswered(ctx context.Context, host string) error {
 	}
 }
 
-func lookupOn(network platform.Network) func(context.Context, string) ([]string, error) {
+// LookupOn returns an Options.Lookup that asks a network's name servers.
+func LookupOn(network platform.Network) func(context.Context, string) ([]string, error) {
 	return func(ctx context.Context, host string) (ips []string, err error) {
 		found, err := network.LookupNetIP(ctx, "ip", host)
 		for _, ip := range found {

@@ -1,7 +1,6 @@
 package discard
 
 import (
-	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -106,10 +105,15 @@ func Copied(to string) Evidence {
 			return fact(err == nil && other.Size() == info.Size(), "%s is no copy of it", to).Check(fs, path)
 		}
 		names, err := fs.List(path)
-		for _, name := range names {
-			err = cmp.Or(err, Copied(fs.PathJoin(to, name)).Check(fs, fs.PathJoin(path, name)))
+		if err != nil {
+			return err
 		}
-		return err
+		for _, name := range names {
+			if err := Copied(fs.PathJoin(to, name)).Check(fs, fs.PathJoin(path, name)); err != nil {
+				return err
+			}
+		}
+		return nil
 	}}
 }
 

@@ -4,6 +4,9 @@
 // Guarantees: a row keeps the level with which it was released. A gate is a constant, so asking for
 // it costs one comparison.
 //
+// Every group that serves has at least the level Floor, so code outside the state machine takes the
+// gates up to that level for open.
+//
 // Not guaranteed: that a group's level is known. A level of 0 closes every gate.
 //
 // Concurrency: the package has no state.

@@ -9,3 +9,10 @@ func (g Gate) In(level uint64) bool { return level >= uint64(g) }
 
 // Level returns the lowest feature level at which the change applies.
 func (g Gate) Level() uint64 { return uint64(g) }
+
+// Floor is the lowest feature level at which a group serves. A log of a lower level is only replayed, so
+// only the state machine asks for a gate at or below it.
+const Floor = 7
+
+// FloorRelease is the first release that supports Floor. The nodes, standbys and sidecars of earlier ones are refused.
+const FloorRelease = "0.7.0"

@@ -10,11 +10,6 @@ const (
 	// After: it yields to a consumer of higher priority.
 	ActiveConsumerYields Gate = 2
 
-	// Before: the commands for credit and modified deliveries are unknown, so AMQP 1.0 clients
-	// cannot connect.
-	// After: they can.
-	AMQP10 Gate = 2
-
 	// Before: a declare is checked without regard to the queue's type.
 	// After: an argument that the type rejects is refused, and one that it ignores is not checked.
 	ArgumentsByQueueType Gate = 2
@@ -45,10 +40,6 @@ const (
 	// from policies and from the limit on queues.
 	DirectReplyQueues Gate = 2
 
-	// Before: entry.Discharge is unknown, so STOMP clients cannot connect.
-	// After: one command commits a transaction across a session's channels.
-	Discharge Gate = 2
-
 	// Before: the argument hash-property is refused.
 	// After: an exchange can hash a property of the message.
 	HashByProperty Gate = 2
@@ -77,17 +68,9 @@ const (
 	// After: the policy also wins for streams, and for a quorum queue's overflow and retry type.
 	PolicyOverrulesArgument Gate = 2
 
-	// Before: no publish can name its queue in a header.
-	// After: an administrator's publish can.
-	PublishToQueue Gate = 2
-
 	// Before: a purge leaves the messages that wait for a retry.
 	// After: it drops them too.
 	PurgeDelayed Gate = 2
-
-	// Before: entry.Move and entry.QueuePause are unknown.
-	// After: an operator can move messages between queues, and pause a queue.
-	QueueMoveAndPause Gate = 2
 
 	// Before: an exclusive consumer keeps others from a quorum queue.
 	// After: a quorum queue ignores the flag.
@@ -133,10 +116,6 @@ const (
 	// After: automatic failover can be enabled, and stores its state with them.
 	AutomaticFailover Gate = 3
 
-	// Before: a backup never notices an added group, so the primary makes it start again.
-	// After: it notices the group (this gate is asked with the level of the backup's program).
-	BackupsFollowNewGroups Gate = 3
-
 	// Before: the broker publishes no events, log lines or firehose copies.
 	// After: it creates their exchanges on demand, and publishes through a session that no limit
 	// refuses.
@@ -146,18 +125,6 @@ const (
 	// After: it does, and AMQP 1.0 clients can use no-local and browse a queue.
 	ClientIdentity Gate = 3
 
-	// Before: an existing data directory cannot be encrypted.
-	// After: it can.
-	Encryption Gate = 3
-
-	// Before: only users that the cluster stores can log in.
-	// After: the rules for OAuth 2, LDAP and HTTP logins take effect.
-	ExternalUsers Gate = 3
-
-	// Before: a vhost lives in one group.
-	// After: it can be spread over several.
-	Fragments Gate = 3
-
 	// Before: a stream may start at any offset.
 	// After: an offset that leaves no room for later ones is refused.
 	InitialOffsetLimit Gate = 3
@@ -166,29 +133,13 @@ const (
 	// After: a refused ordered publish halts its channel, so that no later one overtakes it.
 	OrderedPublishes Gate = 3
 
-	// Before: a standby is configured by its settings alone.
-	// After: a primary can invite one.
-	Pairing Gate = 3
-
 	// Before: every vhost parameter has the revision 0.
 	// After: a changed parameter gets the vhost's highest revision.
 	ParameterRevisions Gate = 3
 
-	// Before: every group has a replica on every node.
-	// After: rules place the replicas, replicas move, and a node can be a proxy.
-	Placement Gate = 3
-
-	// Before: nothing records who set a federating policy.
-	// After: a hidden parameter does, and the links have that user's permissions.
-	PolicyAuthors Gate = 3
-
 	// Before: a policy's patterns may compile to any size.
 	// After: a policy with too large a pattern is refused.
 	PolicySizeLimits Gate = 3
-
-	// Before: only a stopped node can rejoin as a standby.
-	// After: a running cluster can.
-	RejoinWhileRunning Gate = 3
 
 	// Before: a session may hold any number of deliveries, consumers and transacted operations.
 	// After: limits keep a detach, a resume or a commit within the work budget.
@@ -217,10 +168,6 @@ const (
 
 // The changes of feature level 4.
 const (
-	// Before: no backup plan can be set.
-	// After: the cluster takes backups by a plan.
-	AutomaticBackups Gate = 4
-
 	// Before: entry.Relax is ignored.
 	// After: a group can have the durability class "confirmed".
 	ConfirmedDurability Gate = 4
@@ -234,14 +181,6 @@ const (
 	// After: exchanges and queues deduplicate by a header.
 	Deduplication Gate = 4
 
-	// Before: the drain of a replaced node is a plain drain.
-	// After: it records the successor, so that groups return to their former size.
-	DrainToSuccessor Gate = 4
-
-	// Before: OAuth 2 rules with owner_claims or accept_id_tokens are refused.
-	// After: they are accepted.
-	OAuthOwnersAndIDTokens Gate = 4
-
 	// Before: every step of a connection's setup waits for the log.
 	// After: a node can answer early from a preview of the state.
 	Preview Gate = 4
@@ -254,10 +193,6 @@ const (
 	// Before: all traffic is counted as AMQP.
 	// After: entry.SetProtocol names a session's protocol.
 	ProtocolCounters Gate = 4
-
-	// Before: two nodes talk only over a direct connection.
-	// After: a third node can relay between them.
-	RelayedPeers Gate = 4
 
 	// Before: the commands of subscriber sessions are ignored, so MQTT clients cannot connect.
 	// After: they are applied.
@@ -442,10 +377,6 @@ const (
 
 // The changes of feature level 7 that concern standbys.
 const (
-	// Before: a standby promotes itself for every switchover whose fences it replays.
-	// After: it does so only for its own.
-	TargetedFences Gate = 7
-
 	// Before: entry.ReplicationMode is ignored, and any policy of a higher priority displaces one with link-confirm.
 	// After: the cluster has a replication mode, and only a policy with link-confirm changes a vhost's.
 	ClusterReplicationMode Gate = 7
@@ -453,10 +384,6 @@ const (
 	// Before: every promotion makes the offsets of all streams jump.
 	// After: they continue in the vhosts that have lost nothing.
 	KeptOffsets Gate = 7
-
-	// Before: a standby keeps reading from a slow node of its primary.
-	// After: that node says in its heartbeats that it is slow, and the standby reads from another.
-	AvoidedSources Gate = 7
 )
 
 // The changes of feature level 7 that concern exact sessions.
@@ -489,4 +416,99 @@ const (
 	// Before: stalls, outages, moves and blocked input count against clients, and a queue's expiry deletes overdue dead letters.
 	// After: the timers that act against a client or a queue leave out the broker's own delays.
 	FairTimers Gate = 7
+)
+
+// The changes of feature level 8 that concern full queues, unsent deliveries and unused queues.
+const (
+	// Before: if one queue rejects a message, no queue gets it.
+	// After: the others get it, unless its publisher is told of the rejection.
+	SparedSiblings Gate = 8
+
+	// Before: a commit of AMQP 0-9-1 succeeds, and drops the messages that a full queue rejects.
+	// After: it fails, and stores nothing.
+	RefusedCommits Gate = 8
+
+	// Before: a no-ack delivery is dropped when its channel ends.
+	// After: it returns to its queue, unless it has reached the socket.
+	UnsentDeliveriesReturn Gate = 8
+
+	// Before: a transient queue without consumers expires a day after a node's restart.
+	// After: it stays.
+	UnusedQueuesStay Gate = 8
+
+	// Before: the members of a shared subscription take turns, whatever the size of a message.
+	// After: a member is passed over if the message exceeds its limit, and another's limit is higher.
+	FittingMembers Gate = 8
+)
+
+// The changes of feature level 8 that concern users.
+const (
+	// Before: a user whose password and tags are changed back cannot be told from an unchanged one.
+	// After: a user records when they last changed.
+	UserRevisions Gate = 8
+)
+
+// The changes of feature level 8 that concern standbys.
+const (
+	// Before: a cluster without a replication mode is asynchronous, unless failover is automatic.
+	// After: entry.ReplicationMode can set core.DefaultMode, which is synchronous.
+	SynchronousPairs Gate = 8
+)
+
+// The changes of feature level 8 that concern named sessions.
+const (
+	// Before: a session drops every publish with a known id or sequence number.
+	// After: it drops one only if its checksum is also the same.
+	ResendChecksums Gate = 8
+
+	// Before: entry.SessionHandOver and entry.Revoked are unknown, so a named session stays with its user until it
+	// ends, and a loss of access ends consumers as if their client had left.
+	// After: a session can be taken from a user who has lost access, and given to another. Such a loss counts no
+	// failed delivery, and deletes no durable auto-delete queue.
+	SessionHandOver Gate = 8
+
+	// Before: no entry.Attach has a Title.
+	// After: a session keeps it, so that the message history can name a client that has gone.
+	ConnectionTitles Gate = 8
+
+	// Before: entry.KeepPieces is ignored, and a resume or a move drops the pieces of an exact session's incomplete message.
+	// After: they stay, so that its client need not hold a large message whole.
+	KeptPieces Gate = 8
+)
+
+// The changes of feature level 8 that concern RabbitMQ's switches, and restores.
+const (
+	// Before: entry.ClientRules is ignored.
+	// After: it gives channels a default prefetch, and lets a classic declare match a quorum queue.
+	ClientRules Gate = 8
+
+	// Before: length limits and x-expires remove the messages of a restored vhost at once.
+	// After: they leave the restored messages in place, also those that arrive from a delayed exchange.
+	RestoredMessagesStay Gate = 8
+
+	// Before: entry.RestoreReplace is refused.
+	// After: a restored vhost takes the place of another, and the nodes learn a renamed vhost's confirm mode at once.
+	RestoreInPlace Gate = 8
+)
+
+// The changes of feature level 8 that concern operators' moves and removals.
+const (
+	// Before: a moved dead letter that returns to a queue in which it has died is dropped as a cycle.
+	// After: a move ends a cycle, as a client's reject does.
+	MovesEndCycles Gate = 8
+
+	// Before: no command can take a dead letter that waits for its route.
+	// After: entry.Move moves it, and entry.DelayEnd removes it.
+	WaitingLetterRepair Gate = 8
+
+	// Before: entry.Tally is unknown.
+	// After: a vhost counts the messages of an operator's action across its requests.
+	Tallies Gate = 8
+)
+
+// The changes of feature level 8 that concern files of definitions.
+const (
+	// Before: an import accepts a policy with unknown keys, and an export does not mark it.
+	// After: an import refuses it, unless an export has marked it as legacy.
+	CheckedPolicyKeys Gate = 8
 )

@@ -30,11 +30,6 @@ var (
 		Effect: "The delivery was settled without its new annotations.",
 		Remedy: "Have consumers add fewer annotations, or reuse their keys.",
 	}
-	Cascades = &Limit{
-		Name: "dead letters that one command makes of dead letters", Value: "16,384",
-		Effect: "Further dead letters were treated as unroutable.",
-		Remedy: "Remove the loop from the queues that dead-letter into each other.",
-	}
 	SessionIDs = &Limit{
 		Name: "deduplication ids of a session", Value: "20,000",
 		Effect: "Ids were forgotten before their messages were confirmed: a repeated message would be enqueued again.",

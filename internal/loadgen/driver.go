@@ -27,16 +27,26 @@ type Traffic struct {
 	AckEvery int                         // deliveries per ack
 	Rate     int                         // publishes per second; 0 for as many as confirms allow
 	Headers  func(tag uint64) amqp.Table // may be nil
+	// Configure interprets a URL in place of the client library, and returns the one to dial. May be nil.
+	Configure func(url string, c *amqp.Config) (string, error)
 }
 
 // dialing limits concurrent handshakes: of thousands at once, some would exceed a broker's timeout.
 var dialing = make(chan struct{}, 16)
 
 // Dial opens a connection and a channel.
-func Dial(url string) (*amqp.Connection, *amqp.Channel, error) {
+func Dial(url string) (*amqp.Connection, *amqp.Channel, error) { return Traffic{}.dial(url) }
+
+func (x Traffic) dial(url string) (_ *amqp.Connection, _ *amqp.Channel, err error) {
+	config := amqp.Config{Heartbeat: time.Minute, Properties: amqp.Table{"connection_name": "understudy bench"}}
+	if x.Configure != nil {
+		if url, err = x.Configure(url, &config); err != nil {
+			return nil, nil, err
+		}
+	}
 	dialing <- struct{}{}
 	defer func() { <-dialing }()
-	conn, err := amqp.DialConfig(url, amqp.Config{Heartbeat: time.Minute, Properties: amqp.Table{"connection_name": "understudy bench"}})
+	conn, err := amqp.DialConfig(url, config)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -74,8 +84,8 @@ func (x Traffic) sampled(m *Meter, n uint64) bool {
 
 // session runs work on a new channel, whose connection is closed when ctx ends or work returns. If
 // work returns before ctx ends, the measurement fails with the cause.
-func session(ctx context.Context, m *Meter, role, url string, work func(*amqp.Channel) error) {
-	conn, ch, err := Dial(url)
+func (x Traffic) session(ctx context.Context, m *Meter, role, url string, work func(*amqp.Channel) error) {
+	conn, ch, err := x.dial(url)
 	if err == nil {
 		closed := ch.NotifyClose(make(chan *amqp.Error, 1))
 		hangUp := func() { _ = conn.CloseDeadline(time.Now().Add(time.Second)) }
@@ -99,7 +109,7 @@ func session(ctx context.Context, m *Meter, role, url string, work func(*amqp.Ch
 func (x Traffic) Produce(ctx context.Context, m *Meter, url string, keys []string) {
 	var confirms sync.WaitGroup
 	defer confirms.Wait()
-	session(ctx, m, "publisher", url, func(ch *amqp.Channel) error {
+	x.session(ctx, m, "publisher", url, func(ch *amqp.Channel) error {
 		if err := ch.Confirm(false); err != nil {
 			return err
 		}
@@ -156,7 +166,7 @@ func (x Traffic) countConfirms(m *Meter, acks <-chan amqp.Confirmation, w *Windo
 func (x Traffic) Consume(ctx context.Context, m *Meter, url string, queues []string) {
 	subscribed := sync.OnceFunc(m.Consuming.Done)
 	defer subscribed()
-	session(ctx, m, "consumer", url, func(ch *amqp.Channel) error {
+	x.session(ctx, m, "consumer", url, func(ch *amqp.Channel) error {
 		if err := ch.Qos(x.Prefetch, 0, false); err != nil {
 			return err
 		}

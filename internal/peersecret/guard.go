@@ -11,6 +11,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/fair"
@@ -47,30 +48,20 @@ type Options struct {
 
 // Guard secures the connections of one node, and limits the guesses that they allow.
 type Guard struct {
-	secret             []byte
 	optional           bool
-	verifier           *verifier
+	verifier           atomic.Pointer[verifier]
 	server, client     *tls.Config
 	incoming, outgoing *fair.Turns
 }
 
 // New returns a Guard with keys that last as long as the process.
 func New(o Options) (*Guard, error) {
-	if len(o.Secrets) == 0 || len(o.Secrets) > acceptedSecrets || slices.Contains(o.Secrets, "") {
-		return nil, errors.New("expected one or two peer secrets that are not empty")
-	}
-	v, err := newVerifier(o.Secrets)
-	if err != nil {
-		return nil, fmt.Errorf("register the peer secret: %w", err)
-	}
 	certificate, err := anonymousCertificate()
 	if err != nil {
 		return nil, fmt.Errorf("create a key for the peer port: %w", err)
 	}
-	return &Guard{
-		secret:   []byte(o.Secrets[0]),
+	g := &Guard{
 		optional: o.Optional,
-		verifier: v,
 		server: &tls.Config{
 			MinVersion: tls.VersionTLS13, NextProtos: []string{protocol},
 			Certificates: []tls.Certificate{certificate}, SessionTicketsDisabled: true,
@@ -79,7 +70,21 @@ func New(o Options) (*Guard, error) {
 		client:   &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{protocol}, InsecureSkipVerify: true},
 		incoming: fair.NewTurns(concurrentProofs),
 		outgoing: fair.NewTurns(concurrentProofs),
-	}, nil
+	}
+	return g, g.Use(o.Secrets)
+}
+
+// Use replaces Options.Secrets for new connections. Open ones continue.
+func (g *Guard) Use(secrets []string) error {
+	if len(secrets) == 0 || len(secrets) > acceptedSecrets || slices.Contains(secrets, "") {
+		return errors.New("expected one or two peer secrets that are not empty")
+	}
+	v, err := newVerifier(secrets)
+	if err != nil {
+		return fmt.Errorf("register the peer secret: %w", err)
+	}
+	g.verifier.Store(v)
+	return nil
 }
 
 func anonymousCertificate() (tls.Certificate, error) {
@@ -91,6 +96,9 @@ func anonymousCertificate() (tls.Certificate, error) {
 	der, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private}, err
 }
+
+// IsRequired reports whether every caller must prove a secret. g may be nil.
+func (g *Guard) IsRequired() bool { return g != nil && !g.optional }
 
 // Dial opens a connection with dial, and secures it. If that fails and the secret is optional, Dial
 // opens a second connection and returns it unsecured.

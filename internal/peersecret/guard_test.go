@@ -139,7 +139,7 @@ func (r *rig) abandon(ctx context.Context, g *Guard) error {
 	if err != nil {
 		return err
 	}
-	ke1, err := client.GenerateKE1(g.secret)
+	ke1, err := client.GenerateKE1(g.verifier.Load().proved)
 	if err != nil {
 		return err
 	}

@@ -33,6 +33,7 @@ func suite(binding []byte) *opaque.Configuration {
 
 // verifier is the state of OPAQUE's server: its keys, and a record for each accepted secret.
 type verifier struct {
+	proved  []byte // the secret that this node proves as a client
 	keys    *opaque.ServerKeyMaterial
 	records []*opaque.ClientRecord
 }
@@ -42,7 +43,7 @@ type verifier struct {
 func newVerifier(secrets []string) (*verifier, error) {
 	c := suite(nil)
 	private, public := c.KeyGen()
-	v := &verifier{keys: &opaque.ServerKeyMaterial{
+	v := &verifier{proved: []byte(secrets[0]), keys: &opaque.ServerKeyMaterial{
 		PrivateKey: private, PublicKeyBytes: public.Encode(), OPRFGlobalSeed: c.GenerateOPRFSeed(),
 	}}
 	for i, secret := range slices.Concat(secrets, []string{rand.Text()})[:acceptedSecrets] {
@@ -92,11 +93,12 @@ func (g *Guard) verify(ctx context.Context, conn net.Conn, binding []byte) error
 		return err
 	}
 	return attempt(ctx, g.incoming, conn, func() error {
-		server, err := g.verifier.server(binding)
+		v := g.verifier.Load()
+		server, err := v.server(binding)
 		if err != nil {
 			return err
 		}
-		answers, expected, err := g.verifier.answer(server, ke1)
+		answers, expected, err := v.answer(server, ke1)
 		if err != nil {
 			return err
 		}
@@ -136,7 +138,7 @@ func (g *Guard) prove(ctx context.Context, conn net.Conn, binding []byte) error 
 		return err
 	}
 	defer client.ClearState()
-	ke1, err := client.GenerateKE1(g.secret)
+	ke1, err := client.GenerateKE1(g.verifier.Load().proved)
 	if err != nil {
 		return err
 	}

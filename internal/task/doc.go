@@ -7,6 +7,6 @@
 //
 // Not guaranteed: one step for each change, or a full interval between two steps.
 //
-// Concurrency: the steps of one Task never overlap. Workers belongs to one goroutine. Everything
-// else is safe for concurrent use.
+// Concurrency: the steps of one Task never overlap. Workers and a Backoff belong to one goroutine.
+// Everything else is safe for concurrent use.
 package task

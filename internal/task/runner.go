@@ -97,7 +97,9 @@ func (r *Runner) run(t Task) {
 		defer t.Close()
 	}
 	var failure Failure
-	var pause time.Duration
+	first := cmp.Or(t.Interval, slowestRetry)
+	retries := Doubling(first, max(first, slowestRetry))
+	restarts := Doubling(slowestRetry, slowestRestart)
 	for {
 		var changed <-chan struct{}
 		if t.On != nil {
@@ -109,7 +111,8 @@ func (r *Runner) run(t Task) {
 		}
 		if after, due := err.(After); err == nil || due {
 			failure = Failure{}
-			pause = 0
+			retries.Reset()
+			restarts.Reset()
 			r.failures.Delete(&t)
 			if due || t.On == nil {
 				r.wait(&t, changed, cmp.Or(time.Duration(after), t.Interval))
@@ -117,9 +120,12 @@ func (r *Runner) run(t Task) {
 				r.wait(&t, changed, r.fallback)
 			}
 		} else {
-			pause = nextPause(pause, t.Interval, err)
+			pauses := retries
+			if _, panicked := err.(*panics.Error); panicked {
+				pauses = restarts
+			}
 			r.noteFailure(&t, &failure, err)
-			Sleep(r.ctx, pause)
+			Sleep(r.ctx, pauses.NextBackOff())
 		}
 		if r.ctx.Err() != nil {
 			return
@@ -140,13 +146,6 @@ func (r *Runner) wait(t *Task, changed <-chan struct{}, limit time.Duration) {
 	case <-t.Wake:
 	case <-r.ctx.Done():
 	}
-}
-
-func nextPause(last, interval time.Duration, err error) time.Duration {
-	if _, panicked := err.(*panics.Error); panicked {
-		return max(min(2*last, slowestRestart), slowestRetry)
-	}
-	return max(min(2*last, slowestRetry), cmp.Or(interval, slowestRetry))
 }
 
 // noteFailure adds an error to a task's consecutive failures.

@@ -2,58 +2,49 @@ package textfile
 
 import (
 	"bytes"
-	"encoding/binary"
+	"errors"
+	"fmt"
 	"os"
-	"slices"
-	"unicode/utf16"
-	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
-// Decode returns a copy of raw in UTF-8, without a byte order mark and with LF line ends.
+// ErrEncoding is the error for the encodings that would pass for UTF-8 with zeros in it.
+var ErrEncoding = errors.New("the text is UTF-32, or UTF-16 without a byte order mark: save the file as UTF-8")
+
+// Decode returns a copy of raw in UTF-8, without a byte order mark and with LF line ends. If Check
+// refuses raw, the result is not valid UTF-8.
 func Decode(raw []byte) []byte {
-	text := bytes.TrimLeft(toUTF8(raw), "\ufeff")
+	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), raw) // neither decoder fails
+	if Check(raw) != nil {
+		return bytes.ReplaceAll(text, []byte{0}, []byte{0xff})
+	}
+	if !bytes.HasSuffix(raw, []byte("\ufffd")) {
+		text = bytes.TrimSuffix(text, []byte("\ufffd")) // half a character, as at the end of a line that was read up to its LF
+	}
+	text = bytes.TrimLeft(text, "\ufeff")
 	for _, end := range []string{"\r\r\n", "\r\n", "\r"} { // the first is CRLF converted twice
 		text = bytes.ReplaceAll(text, []byte(end), []byte("\n"))
 	}
 	return text
 }
 
-// toUTF8 recognizes UTF-32 by its byte order mark, and UTF-16 also by a zero in the first two
-// bytes.
-func toUTF8(raw []byte) []byte {
-	starts := func(mark string) bool { return bytes.HasPrefix(raw, []byte(mark)) }
-	switch {
-	case starts("\xff\xfe\x00\x00"):
-		return fromUTF32(raw, binary.LittleEndian)
-	case starts("\x00\x00\xfe\xff"):
-		return fromUTF32(raw, binary.BigEndian)
-	case starts("\xff\xfe"), len(raw) > 1 && raw[0] != 0 && raw[1] == 0:
-		return fromUTF16(raw, binary.LittleEndian)
-	case starts("\xfe\xff"), len(raw) > 1 && raw[0] == 0 && raw[1] != 0:
-		return fromUTF16(raw, binary.BigEndian)
+// Check returns ErrEncoding if raw has a zero in its first two bytes, or begins as UTF-32LE does.
+func Check(raw []byte) error {
+	if bytes.Contains(raw[:min(len(raw), 2)], []byte{0}) || bytes.HasPrefix(raw, []byte("\xff\xfe\x00\x00")) {
+		return ErrEncoding
 	}
-	return raw
-}
-
-func fromUTF16(raw []byte, order binary.ByteOrder) []byte {
-	units := make([]uint16, len(raw)/2)
-	for i := range units {
-		units[i] = order.Uint16(raw[2*i:])
-	}
-	return []byte(string(utf16.Decode(units)))
-}
-
-func fromUTF32(raw []byte, order binary.ByteOrder) (text []byte) {
-	for unit := range slices.Chunk(raw[:len(raw)&^3], 4) {
-		text = utf8.AppendRune(text, rune(order.Uint32(unit)))
-	}
-	return text
+	return nil
 }
 
 // ReadPEM returns the decoded content of a certificate or key file. It also removes the indentation
 // of each line, which encoding/pem does not accept.
 func ReadPEM(path string) ([]byte, error) {
 	raw, err := os.ReadFile(path)
+	if err := Check(raw); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
 	return DecodePEM(raw), err
 }
 

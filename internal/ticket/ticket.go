@@ -31,7 +31,8 @@ func Container(id string) string { return fmt.Sprintf("container %.16x", sha256.
 type Stub struct {
 	Digest []byte `json:"digest"`
 	Role   string `json:"role,omitempty"`
-	// These rebuild an external user's identity. Both are empty for a local user.
+	// These rebuild an external user's identity. A local user has no Backend, and its Record, if any, tells
+	// it from other users that have had its name.
 	Backend string `json:"backend,omitempty"`
 	Record  []byte `json:"record,omitempty"`
 }

@@ -9,7 +9,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/internal/loadgen"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // go test ./interop/bench -run Backlog -count=1 -timeout 90m -v -args -measure [-messages=10000000]
@@ -52,7 +52,7 @@ func TestABacklogIsFilledRestartedAndDrained(t *testing.T) {
 			c.Node(1).Kill9()
 			b.restart(t, func() {
 				must(t, c.Node(1).Start())
-				must(t, c.WaitReady(harness.Patience))
+				must(t, c.WaitReady(harness.Timeout))
 			})
 			b.drain(t, b.length)
 		})
@@ -85,7 +85,7 @@ func (b *backlog) restart(t *testing.T, start func()) {
 			q, err = ch.QueueDeclarePassive(b.queue(0), true, false, false, false, nil)
 			return err
 		})
-		if time.Since(begin) > harness.Patience {
+		if time.Since(begin) > harness.Timeout {
 			t.Fatalf("%d of %d messages are there: %v", q.Messages, b.length, err)
 		}
 		loadgen.Wait(t.Context(), 10*time.Millisecond)

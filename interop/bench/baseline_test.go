@@ -11,9 +11,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/rawclient"
-	"github.com/understudy-mq/understudy/interop/rawlink"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/rawlink"
 )
 
 // baselineVariable is the environment variable that makes this program run a reference broker,

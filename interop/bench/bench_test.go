@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // go test ./interop/bench -count=1 -timeout 40m -v -args -measure [-duration=10s] [-only=NAME]

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var stateBytes = flag.Int64("state", 5e9, "bytes of queued messages with which a standby is paired")
@@ -80,7 +80,7 @@ func TestLargeState(t *testing.T) {
 	outage := load{name: "outage", queues: 1, bytes: 256, window: 1000}
 	stored := 100
 	missed := 100
-	timeout := harness.Patience
+	timeout := harness.Timeout
 	var wan *harness.WAN
 	if *measuring {
 		if !wanted(state.name) || !harness.InNamespace(t) {
@@ -96,6 +96,7 @@ func TestLargeState(t *testing.T) {
 	o.Seeded = true
 	p := harness.NewPair(t, o)
 	must(t, p.StartSource())
+	must(t, p.ChooseAsync())
 	standby := p.Standby.Node(1)
 	timed := func(step string, do func()) {
 		began, sent := time.Now(), int64(0)

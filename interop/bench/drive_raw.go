@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/loadgen"
-	"github.com/understudy-mq/understudy/interop/rawclient"
-	"github.com/understudy-mq/understudy/interop/rawlink"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/rawlink"
 )
 
 // rawConn is a minimal client, without a library, for either AMQP version.

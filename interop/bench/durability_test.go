@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // TestDurabilityClasses compares the confirm latencies of the durability classes "memory" and

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
 	"github.com/understudy-mq/understudy/interop/internal/encrypted"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // encryptionLosses are the shares of throughput that encryption may cost, by the size of a body.

@@ -14,7 +14,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // Each group gets a burst of messages at an interval. A burst is one write, so a node's batches,
@@ -257,7 +257,7 @@ func (f *flow) run(ctx context.Context, bursts int) error {
 
 // burst publishes, and returns when every message is confirmed, consumed in order and acknowledged.
 func (f *flow) burst(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, harness.Patience)
+	ctx, cancel := context.WithTimeout(ctx, harness.Timeout)
 	defer cancel()
 	body := make([]byte, burstBytes)
 	for i := range burstMessages {

@@ -14,7 +14,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/internal/task"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // normalTime is the time before a fault in which the normal rate is measured.
@@ -55,7 +55,7 @@ func startPacedPublishers(t *testing.T, urls ...string) (p pacedPublishers) {
 		})
 		select {
 		case <-x.started:
-		case <-time.After(harness.Patience):
+		case <-time.After(harness.Timeout):
 			t.Fatalf("no confirm at %s", url)
 		}
 	}

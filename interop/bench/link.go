@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // comparison holds a primary's costs under one load, measured alternately without and with its
@@ -69,7 +69,7 @@ func compare(p *harness.Pair, l load, warmup, duration time.Duration, rounds int
 		if err := each(p.Standby, (*harness.Node).Resume); err != nil {
 			return c, err
 		}
-		if err := p.WaitCaughtUp(harness.Patience); err != nil {
+		if err := p.WaitCaughtUp(harness.Timeout); err != nil {
 			return c, err
 		}
 		if err := measured(&c.with); err != nil {
@@ -95,7 +95,7 @@ func (l load) half(p *harness.Pair, warmup, duration time.Duration) (load, error
 	}
 	f, err := measure(nodes{p.Source}, l, warmup, duration)
 	l.rate = int(f.consumeRate/2) / l.queues
-	return l, errors.Join(err, each(p.Standby, (*harness.Node).Resume), p.WaitCaughtUp(harness.Patience))
+	return l, errors.Join(err, each(p.Standby, (*harness.Node).Resume), p.WaitCaughtUp(harness.Timeout))
 }
 
 // String returns a table of the rounds, their medians and the ratios. Batching determines the

@@ -10,7 +10,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/internal/loadgen"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // go test ./interop/bench -run LinkCost -count=1 -timeout 40m -v -args -measure [-duration=2s]
@@ -90,7 +90,7 @@ func syncsOf(t *testing.T, c *harness.Cluster, n int) int {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 2*harness.Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*harness.Timeout)
 	defer cancel()
 	for i := range n {
 		confirm, err := ch.PublishWithDeferredConfirmWithContext(ctx, "", queue, false,

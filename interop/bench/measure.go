@@ -11,7 +11,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/internal/loadgen"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // load describes the clients, queues and messages of a benchmark.
@@ -118,7 +118,7 @@ func (m *meter) span(c broker, duration time.Duration) (figures, error) {
 	if err := m.hold(duration); err != nil {
 		return figures{}, err
 	}
-	for m.Consumed.Load() == consumed && time.Since(begin) < duration+harness.Patience {
+	for m.Consumed.Load() == consumed && time.Since(begin) < duration+harness.Timeout {
 		if err := m.hold(10 * time.Millisecond); err != nil {
 			return figures{}, err
 		}

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // minimalLogBytes is the size of the file that the reference broker's log overwrites again and
@@ -153,7 +153,7 @@ func TestTheMinimalBrokerConfirmsAfterItsSyncs(t *testing.T) {
 	conn, publisher, err := named("raw").dialRaw(b.urls[0], "queue")
 	must(t, err)
 	defer conn.Close()
-	defer time.AfterFunc(harness.Patience, func() { _ = conn.Close() }).Stop()
+	defer time.AfterFunc(harness.Timeout, func() { _ = conn.Close() }).Stop()
 	for range 3 {
 		sent := time.Now()
 		must(t, errors.Join(publisher.Publish(), conn.Flush()))

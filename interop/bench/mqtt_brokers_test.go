@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/loopback"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // mqttWindow replaces each broker's limit of messages in flight, so that the clients' limits apply.
@@ -38,7 +38,7 @@ func startUnderstudyMQTT(t *testing.T, size int) (b mqttBroker, members []*harne
 		FrontEnds: true,
 		Args:      []string{fmt.Sprint("--mqtt-prefetch=", mqttWindow)},
 	})
-	first, _, err := c.WaitLeader(1, harness.Patience)
+	first, _, err := c.WaitLeader(1, harness.Timeout)
 	must(t, err)
 	if *atFollower {
 		first++

@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // The first bytes of MQTT's packets.
@@ -72,7 +72,7 @@ func mqttText(s string) []byte { return append(mqttShort(uint16(len(s))), s...) 
 func dialSpread(address string) (net.Conn, error) {
 	const addresses = 16
 	dialer := net.Dialer{
-		Timeout: harness.Patience, KeepAlive: -1, LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1+rand.N[byte](addresses))},
+		Timeout: harness.Timeout, KeepAlive: -1, LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1+rand.N[byte](addresses))},
 		Control: func(_, _ string, socket syscall.RawConn) (err error) {
 			choosePortLater := func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1) }
 			failed := socket.Control(choosePortLater)
@@ -203,9 +203,9 @@ func (c *mqttClient) expect(want byte) (flags byte, content []byte, err error) {
 	return first & 0x0f, c.read, err
 }
 
-// watchdog closes the connection after harness.Patience, unless the timer is stopped.
+// watchdog closes the connection after harness.Timeout, unless the timer is stopped.
 func (c *mqttClient) watchdog() *time.Timer {
-	return time.AfterFunc(harness.Patience, func() { _ = c.Close() })
+	return time.AfterFunc(harness.Timeout, func() { _ = c.Close() })
 }
 
 func (c *mqttClient) request(first, reply byte, parts ...[]byte) ([]byte, error) {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/understudy-mq/understudy/internal/loadgen"
 	"github.com/understudy-mq/understudy/internal/task"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var (
@@ -158,7 +158,7 @@ func (f *fleet) resume(t *testing.T, killed time.Time) []time.Duration {
 				return nil
 			case err == nil:
 				return fmt.Errorf("client %d has lost its session", i)
-			case times[i] > harness.Patience:
+			case times[i] > harness.Timeout:
 				return err
 			}
 			loadgen.Wait(t.Context(), reconnectDelay)

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var fleetDevices = flag.Int("fleet", 100_000, "the devices of the large fleet, of which 15% stay connected")
@@ -133,7 +133,7 @@ func (f *largeFleet) measure(name string, count int, work func()) *fleetPhase {
 func (s mqttSession) connectPatiently(address string) (*mqttClient, error) {
 	for began := time.Now(); ; time.Sleep(reconnectDelay) {
 		c, err := s.connect(address)
-		if err == nil || time.Since(began) > harness.Patience {
+		if err == nil || time.Since(began) > harness.Timeout {
 			return c, err
 		}
 	}

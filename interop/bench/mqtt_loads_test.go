@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var mqttTurn = flag.Duration("mqtt-turn", 1500*time.Millisecond, "how long one broker runs an MQTT load in each round")
@@ -201,7 +201,7 @@ func (x *mqttTopic) count(await func(n int) error) {
 // publishFor publishes for the length of a turn, at least once, and returns each message's latency.
 func (x *mqttTopic) publishFor(turn time.Duration) (latencies []time.Duration, err error) {
 	end := time.Now().Add(turn)
-	timeout := time.After(turn + harness.Patience)
+	timeout := time.After(turn + harness.Timeout)
 	for sent := 0; err == nil; {
 		inFlight := sent - len(latencies)
 		if inFlight < len(x.flights) && (sent == 0 || time.Now().Before(end)) {

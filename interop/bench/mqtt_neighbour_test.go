@@ -15,7 +15,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // The neighbour uses the vhost "/", and measures how late its confirms and timers are. It is a process
@@ -61,7 +61,7 @@ func runNeighbour() {
 	}
 	_, _ = io.Copy(io.Discard, os.Stdin)
 	close(ended)
-	time.AfterFunc(harness.Patience, func() { check(errors.New("a confirm or a message of the neighbour never arrived")) })
+	time.AfterFunc(harness.Timeout, func() { check(errors.New("a confirm or a message of the neighbour never arrived")) })
 	probes.Wait()
 	os.Exit(0)
 }

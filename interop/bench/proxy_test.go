@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var proxyClients = flag.Int("proxy-clients", 10_000, "clients of TestTheLeadersCPUWithClientsAtAProxy; half of them publish once a second")
@@ -39,7 +39,7 @@ func TestTheLeadersCPUWithClientsAtAProxy(t *testing.T) {
 	var cpu [2]float64
 	for i, place := range []string{"the leader", "a proxy"} {
 		c, proxies := harness.StartWithProxies(t, harness.Options{Nodes: l.nodes, Direct: true, Args: []string{"--groups", "1"}}, 1)
-		id, term, err := c.WaitLeader(1, harness.Patience)
+		id, term, err := c.WaitLeader(1, harness.Timeout)
 		must(t, err)
 		at := []*harness.Node{c.Node(id), proxies[0]}[i]
 		f, err := measure(leaderOnly{c.Node(id), []string{at.URL()}}, l, warmup, lasts)

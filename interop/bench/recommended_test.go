@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/loopback"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // deployment is a pair behind a sidecar as the target of a load.

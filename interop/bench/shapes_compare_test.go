@@ -13,7 +13,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var (
@@ -102,7 +102,7 @@ func understudyTarget(t *testing.T, size int, wrap []string, class string) shape
 		}
 		return err
 	})
-	id, _, err := c.WaitLeader(1, harness.Patience)
+	id, _, err := c.WaitLeader(1, harness.Timeout)
 	must(t, err)
 	if *atFollower {
 		id = id%size + 1
@@ -152,7 +152,7 @@ func shapeTable(t *testing.T, chosen []shape, targets []shapeTarget) string {
 // measure returns, for each target, the median step time of each round. A target that cannot run
 // the shape has no rounds.
 func (s shape) measure(t *testing.T, targets []shapeTarget) [][]time.Duration {
-	timeout := time.NewTimer(harness.Patience)
+	timeout := time.NewTimer(harness.Timeout)
 	defer timeout.Stop()
 	steps := make([]func(), len(targets))
 	for i, target := range targets {
@@ -176,7 +176,7 @@ func (s shape) measure(t *testing.T, targets []shapeTarget) [][]time.Duration {
 			if steps[i] == nil {
 				continue
 			}
-			timeout.Reset(turn + harness.Patience)
+			timeout.Reset(turn + harness.Timeout)
 			if took := timeSteps(steps[i], turn); round > 0 {
 				times[i] = append(times[i], took)
 			}

@@ -14,8 +14,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/loopback"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 const pipelinedBatch = 10_000
@@ -97,7 +97,7 @@ func TestSidecarCrowd(t *testing.T) {
 		return
 	}
 	c := harness.Start(t, harness.Options{Nodes: 3, Direct: true, Args: []string{"--groups", "1"}})
-	leader, _, err := c.WaitLeader(1, harness.Patience)
+	leader, _, err := c.WaitLeader(1, harness.Timeout)
 	must(t, err)
 	sidecar := harness.StartSidecar(t, c.Node(leader).AMQP)
 	empty, err := sidecar.VmRSS()

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // side is one of several brokers that get the same load in turn.
@@ -139,7 +139,7 @@ func (s *side) work() error {
 
 // until polls done until it returns true, a client fails or the timeout expires.
 func (m *meter) until(done func() bool) (err error) {
-	for end := time.Now().Add(harness.Patience); err == nil && !done(); err = m.hold(200 * time.Microsecond) {
+	for end := time.Now().Add(harness.Timeout); err == nil && !done(); err = m.hold(200 * time.Microsecond) {
 		if time.Now().After(end) {
 			return errors.New("the load stands still")
 		}

@@ -9,9 +9,9 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/checker"
-	"github.com/understudy-mq/understudy/interop/harness"
-	clients "github.com/understudy-mq/understudy/interop/load"
+	"github.com/understudy-mq/understudy/internal/testing/checker"
+	clients "github.com/understudy-mq/understudy/internal/testing/load"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // go test ./interop/bench -run VhostMove -count=1 -v -args -measure
@@ -36,7 +36,7 @@ func TestVhostMove(t *testing.T) {
 			t.Fatalf("%s: the backlog had %d messages, and has %d", flags, before, after)
 		}
 	}
-	must(t, p.WaitEqual(harness.Patience))
+	must(t, p.WaitEqual(harness.Timeout))
 }
 
 func (b *backlog) ready(t *testing.T) int {
@@ -79,7 +79,7 @@ func moveUnderLoad(t *testing.T, c *harness.Cluster, flags string) {
 
 func awaitConfirm(t *testing.T, h *checker.History) {
 	for before, began := h.Confirmed(), time.Now(); h.Confirmed() < before+100; time.Sleep(10 * time.Millisecond) {
-		if time.Since(began) > harness.Patience {
+		if time.Since(began) > harness.Timeout {
 			t.Fatal("the clients get no confirms")
 		}
 	}
@@ -98,8 +98,8 @@ func longestPauses(h *checker.History) (confirms, deliveries time.Duration) {
 	for _, p := range h.Producers {
 		var times []checker.Time
 		for _, a := range p.Attempts {
-			if a.Fate == checker.Confirmed {
-				times = append(times, a.FateAt)
+			if a.Outcome == checker.Confirmed {
+				times = append(times, a.OutcomeAt)
 			}
 		}
 		confirms = max(confirms, longestGap(times))

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
 // Broker is one of the two compared brokers. Nothing else may use its vhost.

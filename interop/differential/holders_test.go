@@ -33,7 +33,7 @@ type (
 	}
 )
 
-func (d *dialogue) hold091(queue string, count int) (h holder091) {
+func (d *dialogue) open091() (h holder091) {
 	var err error
 	h.socket = d.connectTo(d.address)
 	h.conn, err = amqp.DialConfig(d.url("guest"), amqp.Config{
@@ -43,6 +43,11 @@ func (d *dialogue) hold091(queue string, count int) (h holder091) {
 	d.must(err)
 	h.ch, err = h.conn.Channel()
 	d.must(err)
+	return h
+}
+
+func (d *dialogue) hold091(queue string, count int) holder091 {
+	h := d.open091()
 	d.must(h.ch.Qos(count, 0, false))
 	deliveries, err := h.ch.Consume(queue, "c", false, false, false, false, nil)
 	d.must(err)
@@ -52,14 +57,17 @@ func (d *dialogue) hold091(queue string, count int) (h holder091) {
 	return h
 }
 
-func (d *dialogue) hold10(queue string, count int) (h holder10) {
+func (d *dialogue) hold10(queue string, count int) holder10 { return d.receive10(queue, count, nil) }
+
+// receive10 receives a number of deliveries in a settlement mode, or in the broker's own if that is nil.
+func (d *dialogue) receive10(queue string, count int, mode *amqp10.SenderSettleMode) (h holder10) {
 	var err error
 	h.socket = d.connectTo(d.address)
 	h.conn, err = amqp10.NewConn(d.ctx, h.socket, &amqp10.ConnOptions{SASLType: amqp10.SASLTypePlain("guest", "guest")})
 	d.must(err)
 	h.session, err = h.conn.NewSession(d.ctx, nil)
 	d.must(err)
-	h.link, err = h.session.NewReceiver(d.ctx, queueAddress(queue), &amqp10.ReceiverOptions{Credit: -1})
+	h.link, err = h.session.NewReceiver(d.ctx, queueAddress(queue), &amqp10.ReceiverOptions{Credit: -1, RequestedSenderSettleMode: mode})
 	d.must(err)
 	d.must(h.link.IssueCredit(uint32(count)))
 	for range count {

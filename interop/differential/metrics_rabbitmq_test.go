@@ -12,8 +12,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/loopback"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func startMonitoredRabbitMQ(t *testing.T) monitored {

@@ -16,8 +16,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/loopback"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // metricsFile has RabbitMQ's samples, without the series that Understudy is declared to omit.
@@ -177,7 +177,7 @@ type scraper func(ctx context.Context, route string) (samples, error)
 func awaitAgreement(t *testing.T, ours, theirs scraper, routes ...string) {
 	t.Helper()
 	var differences error
-	if harness.Await(harness.Patience, func(context.Context) error {
+	if harness.Await(harness.Timeout, func(context.Context) error {
 		differences = nil
 		for _, route := range routes {
 			got, ourErr := ours(t.Context(), route)

@@ -21,8 +21,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/loopback"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var dashboardFile = flag.String("dashboard", "", "a Grafana dashboard, such as RabbitMQ-Overview.json, whose queries TestMetricsMatchRabbitMQ compares")

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var (
@@ -115,7 +115,7 @@ func unbindExchanges(v *visit, vhost string) error {
 // declares them without a reply, and their dead letters would reach the next one through the
 // built-in exchanges.
 func deleteQueues(v *visit, vhost string) error {
-	return harness.Await(harness.Patience, func(context.Context) error {
+	return harness.Await(harness.Timeout, func(context.Context) error {
 		r, err := v.send("GET /queues/"+vhost+"?disable_stats=true&columns=name", nil)
 		var queues []struct{ Name string }
 		if err := errors.Join(err, json.Unmarshal(r.body, &queues)); err != nil || len(queues) == 0 {

@@ -7,19 +7,22 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/loopback"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
-// startRabbitMQVersion starts RabbitMQ 3.10 or 4.2. Only the latter serves STOMP and AMQP 1.0, and checks
+// startRabbitMQVersion starts RabbitMQ 3.10 or 4.2. Only the latter serves STOMP, MQTT and AMQP 1.0, and checks
 // its consumers' timeouts often.
 func startRabbitMQVersion(t *testing.T, version string) (b target) {
 	var r *harness.RabbitMQ
 	if version == "3.10" {
 		r = harness.StartRabbitMQ3(t)
 	} else {
-		b.stompAddress = loopback.Addresses(t, 1)[0]
-		r = harness.StartConfiguredRabbitMQs(t, []string{"stomp.listeners.tcp.1 = " + b.stompAddress + "\n"}, "rabbitmq_stomp")[0]
+		free := loopback.Addresses(t, 2)
+		b.stompAddress = free[0]
+		b.mqttAddress = free[1]
+		settings := fmt.Sprintf("stomp.listeners.tcp.1 = %s\nmqtt.listeners.tcp.1 = %s\n", b.stompAddress, b.mqttAddress)
+		r = harness.StartConfiguredRabbitMQs(t, []string{settings}, "rabbitmq_stomp", "rabbitmq_mqtt")[0]
 		check(t, r.Ctl("eval", "application:set_env(rabbit, channel_tick_interval, 500)."))
 	}
 	_, b.address, _ = strings.Cut(strings.TrimSuffix(r.URL, "/"), "@")

@@ -17,6 +17,7 @@ var everySeries = []series{
 	requeueSeries("4.2", requeueCauses, queueKinds),
 	requeueSeries("3.10", requeueCauses091, queueKinds[:3]),
 	{surface{"active", playActiveConsumer, 2}, "4.2", false},
+	{surface{"losses", playLoss, uint64(len(lossCases))}, "4.2", false},
 	{surface{"alarms", playAlarm, uint64(len(alarms))}, "4.2", true},
 }
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
 // The conversation uses the channels below barrierChannel. That channel is for round trips that
@@ -106,7 +106,7 @@ func (s *side) connect(i int) error {
 	if err != nil {
 		return err
 	}
-	f.Patience = 30 * time.Second // a disk may stall
+	f.Timeout = 30 * time.Second // a disk may stall
 	s.conns[i] = &conn{Frames: f, number: i, channels: map[uint16]*channel{}}
 	for n := range uint16(probeChannel + len(queueNames)) {
 		if n == 1 || n == 2 || n >= barrierChannel {

@@ -16,7 +16,7 @@ import (
 
 	amqp10 "github.com/Azure/go-amqp"
 
-	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
 // endings are the ways in which a connection begins and ends. Seeds take them in turn.
@@ -24,7 +24,7 @@ var endings = []func(*dialogue){
 	func(d *dialogue) { // the client closes
 		f, begun := d.busyFrames(), time.Now()
 		d.note("connection.close", "", d.reply(f, 0, "connection.close", oneOf(d, 200, 0, 541), "bye"))
-		f.Patience = lingering
+		f.Timeout = lingering
 		_, err := f.Next()
 		d.note("socket after close-ok", "", d.socketState(begun, err))
 	},

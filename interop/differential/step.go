@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
 type (

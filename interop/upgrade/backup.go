@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 // hasBackups reports whether the release can take backups.
@@ -69,7 +69,7 @@ func addBackupPlan(t testing.TB, n *harness.Node) error {
 	if err := n.Put(t.Context(), "/api/backup", fmt.Sprintf(plan, t.TempDir())); err != nil {
 		return err
 	}
-	return harness.Await(harness.Patience, func(ctx context.Context) error {
+	return harness.Await(harness.Timeout, func(ctx context.Context) error {
 		var s backupStatus
 		if err := n.Get(ctx, "/api/backup", &s); err != nil || s.Verified != "" {
 			return err

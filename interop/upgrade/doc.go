@@ -1,5 +1,5 @@
 // Package upgrade tests that this version can replace every release. releases.txt lists the
-// releases, and Release.Binary builds one, so that its nodes can run with this version's.
+// releases, and Release.Binary builds one, for tests that run it.
 //
 // Guarantees: each release is built once, and kept under its commit in the user's cache directory.
 //

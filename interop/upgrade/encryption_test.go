@@ -8,13 +8,12 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/checker"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/testing/checker"
+	"github.com/understudy-mq/understudy/internal/testing/load"
 	"github.com/understudy-mq/understudy/interop/internal/encrypted"
-	"github.com/understudy-mq/understudy/interop/load"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var loadRate = flag.Int("rate", 200, "publishes per second while the data is encrypted")
@@ -29,30 +28,16 @@ func TestDataOfAReleaseOpensUnchangedAndIsEncryptedUnderLoad(t *testing.T) {
 	recorded, err := os.ReadFile(r.file("killed", ".txt"))
 	must(t, errors.Join(err, unpack(r.file("killed", ".tar.gz"), source.Data), unpack(r.file("standby", ".tar.gz"), standby.Data)))
 	keys := map[*harness.Node]*encrypted.Keys{source: encrypted.NewKeys(t), standby: encrypted.NewKeys(t)}
-	refuses := func(binary string, code int, words string, more ...string) {
-		t.Helper()
-		before := encrypted.Files(t, source.Data, "")
-		args := append([]string{
-			"serve", "--data", source.Data, "--amqp", source.AMQP, "--admin", source.Admin, "--peer", source.Peer,
-		}, more...)
-		if got, text := encrypted.Run(t, binary, args...); got != code || !strings.Contains(text, words) ||
-			!maps.Equal(before, encrypted.Files(t, source.Data, "")) {
-			t.Fatalf("want exit code %d, %q and no change; got %d: %s", code, words, got, text)
-		}
-	}
-	restart := func(n *harness.Node, between func(), args ...string) {
+	restart := func(n *harness.Node, args ...string) {
 		t.Helper()
 		_, err := n.Terminate(t.Context())
 		must(t, err)
-		between()
-		must(t, errors.Join(n.Start(args...), harness.Await(harness.Patience, n.WaitReady)))
+		must(t, errors.Join(n.Start(args...), harness.Await(harness.Timeout, n.WaitReady)))
 	}
 
 	prints := encrypted.Succeed(t, append([]string{"fingerprint", "--data", source.Data, "--at", r.logEnds()}, keys[source].Args()...)...)
-	refuses(now, 2, "upgrade finish", keys[source].Args()...)
 	must(t, errors.Join(p.StartSource(), p.StartStandby(t.Context())))
-	must(t, finalize(source))
-	must(t, p.WaitCaughtUp(harness.Patience))
+	must(t, p.WaitCaughtUp(harness.Timeout))
 
 	l, err := load.Start(t.Context(), load.Options{
 		URLs:   p.Source.URLs(),
@@ -77,26 +62,23 @@ func TestDataOfAReleaseOpensUnchangedAndIsEncryptedUnderLoad(t *testing.T) {
 		}
 	}
 	for _, n := range []*harness.Node{standby, source} {
-		restart(n, func() {}, keys[n].Args()...)
+		restart(n, keys[n].Args()...)
 		if before, after := encrypted.StatusOf(t, n), rewrite(n); before.Plain == 0 || after.Plain != 0 || after.Pending != 0 {
 			t.Errorf("before the rewrite %+v, and after it %+v", before, after)
 		}
 		encrypted.WantOnlyCiphertext(t, n.Data, "")
 	}
-	restart(source, func() {
-		if slices.Contains(built(t), r) {
-			refuses(r.Binary(t), 1, "(format 2)")
-		}
-	})
+	restart(source)
 	keys[source].Prepend("none")
 	if s := rewrite(source); s.Encrypted != 0 || s.Keys[0].Needed {
 		t.Errorf("after the decryption: %+v", s)
 	}
-	restart(source, func() { source.Without("--encryption-key-file") })
+	source.Without("--encryption-key-file")
+	restart(source)
 
 	l.StopProducers()
 	l.StopConsumers()
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
 	must(t, errors.Join(l.Drain(ctx), l.Delete(ctx)))
 	if report := checker.Check(l.History, l.Single); !report.OK() {

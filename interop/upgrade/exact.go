@@ -6,7 +6,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // The exact sessions of a data directory. Each has a queue with its name.
@@ -44,7 +44,7 @@ func exactWork(queue string) [][]byte {
 func beginExact(n *harness.Node, session string) *exactClient {
 	c := dialExact(n, session, 1, 0).await("connection.open-ok")
 	c.send(exactSetup(session)...).await("basic.get-empty")
-	c.send(exactFrame(methodReceipt, setupReplies, 0, 0))
+	c.send(receipt())
 	return c.send(exactWork(session)...).await("basic.get-ok")
 }
 
@@ -70,13 +70,17 @@ func useExactSessions(n *harness.Node, tell func(string, ...any)) error {
 		tellRefusal(dialExact(n, exactAttached, 2, 0), exactAttached+" before its receipt", tell),
 		resumeExact(n, tell),
 		tellRefusal(dialExact(n, exactClosed, 2, setupReplies), exactClosed, tell),
-		tellRefusal(dialExact(n, exactExpired, 2, setupReplies), exactExpired, tell),
 	)
 	if err != nil {
 		return err
 	}
+	return tellLeft(n, tell, exactAttached, exactClosed, exactExpired)
+}
+
+// tellLeft records the messages in the queues of exact sessions.
+func tellLeft(n *harness.Node, tell func(string, ...any), sessions ...string) error {
 	return inVhost(n, unmoved, func(ch *amqp.Channel) error {
-		for _, queue := range []string{exactAttached, exactClosed, exactExpired} {
+		for _, queue := range sessions {
 			bodies, err := getBodies(ch, queue)
 			if err != nil {
 				return err
@@ -98,7 +102,7 @@ func tellRefusal(c *exactClient, name string, tell func(string, ...any)) error {
 // resumeExact resends all input, which the broker must skip, and then continues on both channels.
 func resumeExact(n *harness.Node, tell func(string, ...any)) error {
 	c := dialExact(n, exactAttached, 3, setupReplies).await("connection.open-ok")
-	c.send(exactFrame(methodReceipt, setupReplies, 0, 0))
+	c.send(receipt())
 	c.send(exactSetup(exactAttached)...).send(exactWork(exactAttached)...).await("basic.get-ok")
 	c.send(call(1, "basic.ack", 1)).await("basic.deliver")
 	c.send(call(2, "basic.ack", 1), call(2, "tx.commit")).await("tx.commit-ok")

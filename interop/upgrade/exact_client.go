@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
 // exactClient speaks enough of docs/exact-resume.md to continue a session that another process has begun, which
@@ -28,6 +28,11 @@ func exactFrame(method uint32, fields ...byte) []byte {
 	return rawclient.AppendFrame(nil, 1, 0, append(binary.BigEndian.AppendUint32(nil, 0xF000<<16|method), fields...))
 }
 
+// receipt returns a receipt for the replies to a session's setup, with a credit of 16 KiB.
+func receipt() []byte {
+	return exactFrame(methodReceipt, setupReplies, 0, 0, setupReplies, 0x80, 0x80, 0x01, 0, 0)
+}
+
 // dialExact asks for an exact session. Every attempt but the first is a resume.
 func dialExact(n *harness.Node, session string, attempt, received byte) *exactClient {
 	c := new(exactClient)
@@ -38,6 +43,7 @@ func dialExact(n *harness.Node, session string, attempt, received byte) *exactCl
 	resumes := min(attempt-1, 1)
 	hello := append([]byte{byte(len(session))}, session...)
 	hello = append(hello, attempt, 0, 0, 0, received, 0, 0, 0, 0, resumes)
+	hello = append(hello, 2, 1, 's', 0, 0, 0, 0, 0, 0, 0) // the version, a secret, and no name
 	c.send(call(0, "connection.tune-ok", 10, 1<<17), exactFrame(methodHello, hello...), call(0, "connection.open", unmoved))
 	return c
 }

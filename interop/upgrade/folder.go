@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 // folders names the data directories that each release has in testdata: of a killed primary, of a
@@ -89,12 +89,12 @@ func (r Release) leave(t testing.TB) error {
 		}
 	}()
 	if err == nil {
-		err = errors.Join(harness.Await(harness.Patience, func(ctx context.Context) error {
+		err = errors.Join(harness.Await(harness.Timeout, func(ctx context.Context) error {
 			return furnished(ctx, source)
-		}), p.WaitCaughtUp(harness.Patience))
+		}), p.WaitCaughtUp(harness.Timeout))
 	}
 	if err == nil && r.hasBackups() {
-		err = errors.Join(r.takeBackup(t, p), r.recordBackup(t), p.WaitCaughtUp(harness.Patience))
+		err = errors.Join(r.takeBackup(t, p), r.recordBackup(t), p.WaitCaughtUp(harness.Timeout))
 	}
 	if err != nil {
 		return err
@@ -159,7 +159,10 @@ func (r Release) open(t testing.TB, folder string, v versions) (string, error) {
 		return "", err
 	}
 	if folder == "standby" {
-		if err := takeOver(t.Context(), p, r.hasLevel4() && v.source == v.standby); err != nil {
+		if err := p.StartStandby(t.Context()); err != nil {
+			return "", err
+		}
+		if err := takeOver(t.Context(), p); err != nil {
 			return "", err
 		}
 	}
@@ -167,28 +170,12 @@ func (r Release) open(t testing.TB, folder string, v versions) (string, error) {
 	return string(prints) + found, err
 }
 
-// finalize raises the cluster's feature level to that of its nodes.
-func finalize(n *harness.Node) error {
-	return harness.Await(harness.Patience, func(ctx context.Context) error {
-		_, err := n.Do(ctx, "POST", "/api/upgrade/finish", nil)
-		return err
-	})
-}
-
-// takeOver starts the standby, which resumes replication, and performs a switchover. If finalized
-// is set, it first finalizes the upgrade, so that both clusters convert their data to a new level.
-func takeOver(ctx context.Context, p *harness.Pair, finalized bool) error {
-	err := p.StartStandby(ctx)
-	if err == nil && finalized {
-		err = finalize(p.Source.Node(1))
-	}
-	if err != nil {
+// takeOver performs a switchover once the standby has caught up.
+func takeOver(ctx context.Context, p *harness.Pair) error {
+	if err := p.WaitCaughtUp(harness.Timeout); err != nil {
 		return err
 	}
-	if err := p.WaitCaughtUp(harness.Patience); err != nil {
-		return err
-	}
-	_, err = p.Standby.Node(1).Switchover(ctx, time.Second)
+	_, err := p.Standby.Node(1).Switchover(ctx, time.Second)
 	return err
 }
 

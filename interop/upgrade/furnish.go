@@ -11,7 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // decade is the longest delay that the broker takes, in milliseconds.
@@ -151,7 +151,7 @@ func publish(ch *amqp.Channel, exchange, key string, p amqp.Publishing) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), harness.Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), harness.Timeout)
 	defer cancel()
 	if ok, err := confirm.WaitContext(ctx); err != nil || !ok {
 		return fmt.Errorf("publish to exchange %q with key %q: confirmed %v, %w", exchange, key, ok, err)

@@ -8,12 +8,11 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/golden"
+	"github.com/understudy-mq/understudy/internal/testing/golden"
 )
 
 // Golden files may only grow: each line of a release's golden files must be in some current golden
@@ -42,32 +41,8 @@ func TestNoFormatOfAReleaseHasChanged(t *testing.T) {
 	}
 }
 
-// Other tests keep the lists of public names in tidy/testdata equal to the code. This one finds a
-// released name that was removed from the code and from its list.
-func TestEveryNameOfAReleaseIsStillRecorded(t *testing.T) {
-	for _, r := range Releases(t) {
-		records := r.files(t, `/tidy/testdata/\w+\.txt$`)
-		if len(records) == 0 && r.hasLevel3() {
-			t.Errorf("the archive of %s has no records of names: see interop/README.md, Upgrades", r.Version)
-		}
-		for path, text := range records {
-			now, err := os.ReadFile("../../cmd/internal/testing/tidy/testdata/" + filepath.Base(path))
-			must(t, err)
-			recorded := map[string]bool{}
-			for line := range strings.Lines(string(now)) {
-				recorded[line] = true
-			}
-			for line := range strings.Lines(text) {
-				if !recorded[line] {
-					t.Errorf("%s lacks %q, which %s has released: restore the name and its line", path, strings.TrimSpace(line), r.Version)
-				}
-			}
-		}
-	}
-}
-
 // files returns the texts of the release's files whose paths match a pattern. 0.1.0 has no golden
-// files, and the records of names begin with 0.3.0.
+// files.
 func (r Release) files(t *testing.T, pattern string) map[string]string {
 	t.Helper()
 	packed, err := r.source()

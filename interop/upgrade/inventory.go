@@ -14,7 +14,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // inventory reads all the test data in a broker, as clients would, and returns a line for each
@@ -22,8 +22,20 @@ import (
 func (r Release) inventory(ctx context.Context, n *harness.Node) (string, error) {
 	var told strings.Builder
 	tell := func(format string, arguments ...any) { fmt.Fprintf(&told, format+"\n", arguments...) }
-	if r.hasLevel6() { // first, because an exact session waits for only 30 seconds
-		err := errors.Join(useExactSessions(n, tell), useBookmark(n, tell), useLevel6(n, unmoved, tell), useLevel6(n, moved, tell))
+	if err := servesAtTheFloor(ctx, n); err != nil {
+		return "", err
+	}
+	if r.hasLevel7() { // first, because the lease of an exact session is short
+		if err := errors.Join(useExactSessions(n, tell), tellReplicationMode(ctx, n, tell)); err != nil {
+			return "", err
+		}
+	} else if r.hasLevel6() {
+		if err := tellLeft(n, tell, exactClosed, exactExpired); err != nil {
+			return "", err
+		}
+	}
+	if r.hasLevel6() {
+		err := errors.Join(useBookmark(n, tell), useLevel6(n, unmoved, tell), useLevel6(n, moved, tell))
 		if err != nil {
 			return "", err
 		}

@@ -10,7 +10,7 @@ import (
 	amqp10 "github.com/Azure/go-amqp"
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // hasLevel3 reports whether the release has feature level 3: external users, events, the firehose,
@@ -37,7 +37,7 @@ type request struct{ method, path, body string }
 // takes a moment to start.
 func sendAll(n *harness.Node, requests ...request) error {
 	for _, r := range requests {
-		if err := harness.Await(harness.Patience, func(ctx context.Context) error {
+		if err := harness.Await(harness.Timeout, func(ctx context.Context) error {
 			_, err := n.Do(ctx, r.method, "/api/"+r.path, strings.NewReader(r.body))
 			return err
 		}); err != nil {
@@ -83,7 +83,7 @@ func addLevel3(ctx context.Context, n *harness.Node) error {
 	if _, err := amqp10.Dial(ctx, n.URL(), &amqp10.ConnOptions{ContainerID: "a client id"}); err != nil {
 		return err
 	}
-	return harness.Await(harness.Patience, func(ctx context.Context) error {
+	return harness.Await(harness.Timeout, func(ctx context.Context) error {
 		if q, err := n.Queue(ctx, "created-users"); err != nil || q.Messages != 1 {
 			return fmt.Errorf("%d events of created users, want 1: %w", q.Messages, err)
 		}
@@ -134,7 +134,7 @@ func fillFragments(n *harness.Node, first *amqp.Channel) error {
 
 // awaitMessage gets a message from a queue, and waits for one if the queue is empty.
 func awaitMessage(ch *amqp.Channel, queue string) (d amqp.Delivery, err error) {
-	err = harness.Await(harness.Patience, func(context.Context) error {
+	err = harness.Await(harness.Timeout, func(context.Context) error {
 		var ok bool
 		if d, ok, err = ch.Get(queue, true); err == nil && !ok {
 			return fmt.Errorf("queue %s is empty", queue)
@@ -176,7 +176,7 @@ func useLevel3(ctx context.Context, n *harness.Node, tell func(string, ...any)) 
 // loss of power. A group with the durability class "memory" or "confirmed" then closes its first
 // clients.
 func tellWork(n *harness.Node, vhost string, tell func(string, ...any)) error {
-	return harness.Await(harness.Patience, func(ctx context.Context) error {
+	return harness.Await(harness.Timeout, func(ctx context.Context) error {
 		lines, err := describeWork(ctx, n, vhost)
 		if err == nil {
 			tell("%s", lines)

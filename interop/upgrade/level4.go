@@ -8,7 +8,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // hasLevel4 reports whether the release has feature level 4: MQTT, moves of vhosts, the durability
@@ -63,7 +63,10 @@ func (r Release) addVhosts(t testing.TB, n *harness.Node) error {
 	if err := r.restoreVhost(t, n); err != nil || !r.hasLevel6() {
 		return err
 	}
-	return errors.Join(addBookmark(n), addExactSessions(t, n))
+	if err := addBookmark(n); err != nil || !r.hasLevel7() {
+		return err
+	}
+	return errors.Join(addReplicationMode(n), addExactSessions(t, n))
 }
 
 // useLevel4 reads the state of feature level 4.
@@ -119,7 +122,7 @@ func moveVhost(ctx context.Context, n *harness.Node) error {
 	if err := sendAll(n, request{"POST", "vhosts/" + moved + "/move", body}); err != nil {
 		return err
 	}
-	return harness.Await(harness.Patience, func(ctx context.Context) error {
+	return harness.Await(harness.Timeout, func(ctx context.Context) error {
 		v, err := placeOfMoved(ctx, n)
 		if err == nil && v.Move.Step != "done" {
 			return fmt.Errorf("the move of vhost %s is %s", moved, v.Move.Step)

@@ -9,8 +9,8 @@ import (
 	"github.com/eclipse/paho.golang/packets"
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 // hasLevel5 reports whether the release has feature level 5: message groups, exact MQTT topics, the

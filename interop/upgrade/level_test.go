@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // newer builds this version with its feature level raised by one, and returns the binary and that
@@ -96,51 +96,45 @@ func holds(t *testing.T, at *harness.Node, older []*harness.Node) {
 	})
 }
 
-// Three nodes of each release are upgraded to a version with a higher feature level. All can be
+// Three nodes of the previous release are upgraded to a version with a higher feature level. All can be
 // downgraded until the upgrade is finalized.
 func TestAllNodesCanBeDowngradedUntilTheUpgradeIsFinalized(t *testing.T) {
 	next, level := newer(t)
-	for _, r := range built(t) {
-		t.Run(r.Version, func(t *testing.T) {
-			old := r.Binary(t)
-			c := harness.Start(t, harness.Options{Nodes: 3, Direct: true, Binary: old})
-			last := c.Node(3)
-			ask := func(verb string) string {
-				t.Helper()
-				out, err := exec.Command(next, "upgrade", verb, "--admin-url", "http://"+last.Admin).CombinedOutput()
-				if err != nil {
-					t.Fatalf("upgrade %s: %v: %s", verb, err, out)
-				}
-				return string(out)
+	r := Previous(t)
+	old := r.Binary(t)
+	c := harness.Start(t, harness.Options{Nodes: 3, Direct: true, Binary: old})
+	last := c.Node(3)
+	ask := func(verb string) string {
+		t.Helper()
+		out, err := exec.Command(next, "upgrade", verb, "--admin-url", "http://"+last.Admin).CombinedOutput()
+		if err != nil {
+			t.Fatalf("upgrade %s: %v: %s", verb, err, out)
+		}
+		return string(out)
+	}
+	says := func(want string) {
+		t.Helper()
+		harness.Eventually(t, func(ctx context.Context) error {
+			if said := ask("status"); !strings.Contains(said, want) {
+				return fmt.Errorf("want %q, but it says %s", want, said)
 			}
-			says := func(want string) {
-				t.Helper()
-				harness.Eventually(t, func(ctx context.Context) error {
-					if said := ask("status"); !strings.Contains(said, want) {
-						return fmt.Errorf("want %q, but it says %s", want, said)
-					}
-					return nil
-				})
-			}
-			for i, n := range c.Members() {
-				roll(t, next, n)
-				holds(t, n, c.Members()[i+1:])
-			}
-			says("until then a downgrade is possible")
-			roll(t, old, c.Members()...)
-			roll(t, next, c.Members()...)
-			says("until then a downgrade is possible")
-			ask("finish")
-			says("no upgrade is in progress")
-
-			why := fmt.Sprintf("(feature level %d); this is %s", level, r.Version)
-			if r.Version == "0.1.0" { // this release detects the level in the log, not in node.json
-				why = fmt.Sprintf("it needs feature level %d", level)
-			}
-			refused(t, last, old, why)
-			refused(t, last, harness.Binary(t), fmt.Sprintf("was written by %s (feature level %d)", versionOf(t, next), level))
+			return nil
 		})
 	}
+	for i, n := range c.Members() {
+		roll(t, next, n)
+		holds(t, n, c.Members()[i+1:])
+	}
+	says("until then a downgrade is possible")
+	roll(t, old, c.Members()...)
+	roll(t, next, c.Members()...)
+	says("until then a downgrade is possible")
+	ask("finish")
+	says("no upgrade is in progress")
+
+	why := fmt.Sprintf("(feature level %d); this is %s", level, r.Version)
+	refused(t, last, old, why)
+	refused(t, last, harness.Binary(t), fmt.Sprintf("was written by %s (feature level %d)", versionOf(t, next), level))
 }
 
 // refused starts another binary on the node's data directory, and checks that it refuses to serve
@@ -152,7 +146,7 @@ func refused(t *testing.T, n *harness.Node, binary, why string) {
 	if err := n.Start(); err != nil {
 		t.Fatal(err)
 	}
-	if err := harness.Await(harness.Patience, func(ctx context.Context) error {
+	if err := harness.Await(harness.Timeout, func(ctx context.Context) error {
 		said := n.LogTail(8000)
 		said = said[strings.LastIndex(said, "--- start")+1:]
 		if n.Ready(ctx) || !strings.Contains(said, why) {

@@ -8,7 +8,7 @@ import (
 	"github.com/eclipse/paho.golang/packets"
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // subscriptions are those of the client "subscriber", each with a topic that it matches. Their

@@ -9,7 +9,7 @@ import (
 
 	"github.com/eclipse/paho.golang/packets"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // device is an MQTT 5.0 client that sends single packets, so that it can stop in the middle of a
@@ -61,7 +61,7 @@ func (d *device) send(p io.WriterTo) {
 // read returns the next packet from the connection, or nil after an error.
 func (d *device) read() packets.Packet {
 	if d.err == nil {
-		d.err = d.conn.SetReadDeadline(time.Now().Add(harness.Patience))
+		d.err = d.conn.SetReadDeadline(time.Now().Add(harness.Timeout))
 	}
 	if d.err != nil {
 		return nil

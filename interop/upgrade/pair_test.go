@@ -3,7 +3,6 @@
 package upgrade
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +16,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 const pairBacklog = 200_000
@@ -62,7 +61,7 @@ func startUnaware(t *testing.T, queue, sidecarBinary string, nodes []*harness.No
 		if err == nil && (d.MessageId != id || d.Redelivered) {
 			err = fmt.Errorf("got %q, redelivered: %v", d.MessageId, d.Redelivered)
 		}
-		return cmp.Or(err, d.Ack(false))
+		return errors.Join(err, d.Ack(false))
 	}
 	var stopping atomic.Bool
 	var running sync.WaitGroup
@@ -105,20 +104,15 @@ func checkBacklog(t *testing.T, ch *amqp.Channel) {
 }
 
 func TestAProtectedPairWithABacklogRollsForwardBackAndForwardAndThenFailsOver(t *testing.T) {
-	withNewest(t, rollPair)
-}
-
-func rollPair(t *testing.T, r Release) {
+	r := Previous(t)
 	old, now := r.Binary(t), harness.Binary(t)
 	primary, standby := startProtectedPair(t, old)
 	storeBacklog(t, channelOf(t, primary.Node(1)))
 	l, stop := startTraffic(t, primary)
 	defer stop()
 	nodes := slices.Concat(standby.Members(), primary.Members())
-	if r.hasLevel6() {
-		defer startUnaware(t, "behind the release's sidecar", old, nodes)()
-		defer startUnaware(t, "behind this version's sidecar", now, nodes)()
-	}
+	defer startUnaware(t, "behind the release's sidecar", old, nodes)()
+	defer startUnaware(t, "behind this version's sidecar", now, nodes)()
 	for _, binary := range []string{now, old, now} {
 		for _, n := range nodes {
 			roll(t, binary, n)

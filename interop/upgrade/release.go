@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 //go:embed releases.txt
@@ -45,6 +45,13 @@ func Releases(t testing.TB) []Release {
 		t.Fatal(err)
 	}
 	return list
+}
+
+// Previous returns the newest release, which is the only one that runs together with this version.
+func Previous(t testing.TB) Release {
+	t.Helper()
+	all := Releases(t)
+	return all[len(all)-1]
 }
 
 //go:embed testdata/*.tar.gz

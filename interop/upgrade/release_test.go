@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -22,14 +22,6 @@ func built(t *testing.T) []Release {
 		return all
 	}
 	return []Release{all[0], all[len(all)-2], all[len(all)-1]}
-}
-
-// withNewest runs a subtest for each of the two newest releases.
-func withNewest(t *testing.T, test func(*testing.T, Release)) {
-	all := Releases(t)
-	for _, r := range all[len(all)-2:] {
-		t.Run(r.Version, func(t *testing.T) { test(t, r) })
-	}
 }
 
 func TestEveryReleaseIsBuiltAndSaysItsVersion(t *testing.T) {

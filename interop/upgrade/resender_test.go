@@ -6,15 +6,12 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // The ids in the stored data directories have expired, so the release writes new ones.
 func TestASessionDetectsDuplicatesAfterAnUpgradeAndADowngrade(t *testing.T) {
-	withNewest(t, resendAcrossVersions)
-}
-
-func resendAcrossVersions(t *testing.T, r Release) {
+	r := Previous(t)
 	const vhost = "resending"
 	p := r.newPair(t, versions{r.Binary(t), r.Binary(t)})
 	must(t, p.StartSource())

@@ -11,7 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // traffic publishes numbered messages to two queues and consumes one of them. The other queue keeps
@@ -98,7 +98,7 @@ func (l *traffic) checkAllArrive(t *testing.T, ch *amqp.Channel, queue string, s
 	t.Helper()
 	deliveries, err := ch.Consume(queue, "", true, false, false, false, nil)
 	must(t, err)
-	timeout := time.After(harness.Patience)
+	timeout := time.After(harness.Timeout)
 	for body := range l.confirmed.Range {
 		for _, ok := seen.Load(body); !ok; _, ok = seen.Load(body) {
 			select {
@@ -141,10 +141,7 @@ func awaitAllRunning(t *testing.T, n *harness.Node) {
 }
 
 func TestThreeNodesOfTheLastReleaseRollForwardBackAndForwardUnderLoad(t *testing.T) {
-	withNewest(t, rollThreeNodes)
-}
-
-func rollThreeNodes(t *testing.T, r Release) {
+	r := Previous(t)
 	old, now := r.Binary(t), harness.Binary(t)
 	c := harness.Start(t, harness.Options{Nodes: 3, Direct: true, Binary: old})
 	l, stop := startTraffic(t, c)
@@ -163,4 +160,12 @@ func rollThreeNodes(t *testing.T, r Release) {
 	l.awaitProgress(t)
 	stop()
 	l.check(t, c.Node(2))
+}
+
+// finalize raises the cluster's feature level to that of its nodes.
+func finalize(n *harness.Node) error {
+	return harness.Await(harness.Timeout, func(ctx context.Context) error {
+		_, err := n.Do(ctx, "POST", "/api/upgrade/finish", nil)
+		return err
+	})
 }

@@ -7,7 +7,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // named is a session stored in a data directory. It has a consumer with unsettled deliveries, an
@@ -115,8 +115,8 @@ func next(deliveries <-chan amqp.Delivery) (amqp.Delivery, error) {
 			return d, fmt.Errorf("the channel was closed")
 		}
 		return d, nil
-	case <-time.After(harness.Patience):
-		return amqp.Delivery{}, fmt.Errorf("no delivery within %v", harness.Patience)
+	case <-time.After(harness.Timeout):
+		return amqp.Delivery{}, fmt.Errorf("no delivery within %v", harness.Timeout)
 	}
 }
 

@@ -8,17 +8,14 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // Sidecars run on the applications' hosts, so they are upgraded before or after the nodes.
 func TestASidecarHidesTheDeathOfANodeOfAnotherVersion(t *testing.T) {
-	for _, r := range built(t) {
-		if r.hasLevel6() {
-			t.Run("sidecar of "+r.Version, func(t *testing.T) { killBehindSidecar(t, r.Binary(t), harness.Binary(t)) })
-			t.Run("nodes of "+r.Version, func(t *testing.T) { killBehindSidecar(t, harness.Binary(t), r.Binary(t)) })
-		}
-	}
+	r := Previous(t)
+	t.Run("sidecar of "+r.Version, func(t *testing.T) { killBehindSidecar(t, r.Binary(t), harness.Binary(t)) })
+	t.Run("nodes of "+r.Version, func(t *testing.T) { killBehindSidecar(t, harness.Binary(t), r.Binary(t)) })
 }
 
 func startSidecarOf(t *testing.T, binary, to string) *harness.Node {
@@ -83,7 +80,7 @@ func expectOnce(t *testing.T, number uint64, confirms <-chan amqp.Confirmation, 
 		if c.DeliveryTag != number || !c.Ack {
 			t.Fatalf("want the confirm of message %d, got %+v", number, c)
 		}
-	case <-time.After(harness.Patience):
+	case <-time.After(harness.Timeout):
 		t.Fatalf("message %d was not confirmed", number)
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 const (
@@ -49,7 +49,7 @@ func shovelOne(ctx context.Context, n *harness.Node, ch *amqp.Channel, total int
 	if err := publish(ch, "", "shovel-in", amqp.Publishing{Body: fmt.Append(nil, "shovelled ", total)}); err != nil {
 		return err
 	}
-	return harness.Await(harness.Patience, func(context.Context) error {
+	return harness.Await(harness.Timeout, func(context.Context) error {
 		in, err1 := n.Queue(ctx, "shovel-in")
 		out, err2 := n.Queue(ctx, "shovel-out")
 		if err := errors.Join(err1, err2); err != nil || in.Messages != 0 || out.Messages != total {
@@ -77,7 +77,7 @@ func useStreamAndShovel(ctx context.Context, n *harness.Node, conn *amqp.Connect
 		select {
 		case d := <-events:
 			tell("stream %s: %v %s", stream, d.Headers["x-stream-offset"], d.Body)
-		case <-time.After(harness.Patience):
+		case <-time.After(harness.Timeout):
 			return errors.New("the stream delivers too few messages")
 		}
 	}

@@ -10,17 +10,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // A cluster of the newest release keeps its feature level until the upgrade is finalized. Meanwhile
 // this version offers all of the release's features, and stores them so that the release reads
 // them.
 func TestTheNewestReleaseReadsThisVersionsDataBeforeTheUpgradeIsFinalized(t *testing.T) {
-	withNewest(t, readUnfinalizedData)
-}
-
-func readUnfinalizedData(t *testing.T, r Release) {
+	r := Previous(t)
 	p := r.newPair(t, versions{r.Binary(t), r.Binary(t)})
 	must(t, p.StartSource())
 	n := p.Source.Node(1)
@@ -30,7 +27,7 @@ func readUnfinalizedData(t *testing.T, r Release) {
 		defer func() { _ = conn.CloseDeadline(time.Now()) }()
 	}
 	must(t, err)
-	must(t, harness.Await(harness.Patience, func(ctx context.Context) error { return furnished(ctx, n) }))
+	must(t, harness.Await(harness.Timeout, func(ctx context.Context) error { return furnished(ctx, n) }))
 	n.Kill9()
 	n.SetBinary(r.Binary(t))
 	must(t, errors.Join(n.Start(), n.WaitReady(t.Context())))

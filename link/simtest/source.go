@@ -9,6 +9,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/link"
+	"github.com/understudy-mq/understudy/link/internal/notestest"
 	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
@@ -185,6 +186,7 @@ func (l sourceLog) Changed() <-chan struct{} {
 
 // sourceNode implements the interfaces that the link server of a primary's node depends on.
 type sourceNode struct {
+	notestest.Ignored
 	w    *World
 	node int
 }
@@ -195,10 +197,6 @@ var (
 )
 
 func (sourceNode) Note(string, string, uint64, []wire.Position) {}
-func (sourceNode) Hurried(uint64) bool                          { return false }
-func (sourceNode) Returned(string)                              {}
-func (sourceNode) Done(string)                                  {}
-func (sourceNode) Held(string) *wire.Hold                       { return nil }
 
 func (s sourceNode) identity() source.Identity {
 	s.w.mu.Lock()

@@ -185,6 +185,10 @@ func (m member) Serves() error { return nil }
 
 func (m member) Hosts() []string { return nil }
 
+func (m member) WonFailover() bool { return false }
+
+func (m member) Held() bool { return false }
+
 // FenceTaken implements link.Cluster.
 func (m member) FenceTaken(address string) {
 	m.w.mu.Lock()

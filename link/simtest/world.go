@@ -92,13 +92,13 @@ func (w *World) start(token string) error {
 		address := sourceName(node) + ":7500"
 		addresses = append(addresses, address)
 		l, listenErr := w.network.Host(sourceName(node)).Listen("tcp", address)
-		tokens, tokenErr := source.OpenTokens(token, quiet)
+		tokens, tokenErr := source.OpenTokens(platform.Host{}, token, quiet)
 		if err := errors.Join(listenErr, tokenErr); err != nil {
 			cancel()
 			return err
 		}
 		logs := func() map[uint64]source.Log { return w.logs(node) }
-		n := sourceNode{w, node}
+		n := sourceNode{w: w, node: node}
 		s := &http.Server{ErrorLog: log.New(io.Discard, "", 0), Handler: source.New(source.Options{
 			Node: uint64(node + 1), CurrentLogs: logs, Identity: n.identity, Notes: n, Switch: n, Fence: tokens, Logger: quiet,
 		})}

@@ -145,17 +145,6 @@ func (s *Server) Divergence(ctx context.Context, cuts []wire.Position) wire.Dive
 	return s.compareAll(ctx, cuts, doubtful).divergence()
 }
 
-// historyNotes is implemented by a Notes that acts on a loss of entries.
-type historyNotes interface {
-	// Called records the heartbeat of a standby whose positions this node cannot check, as without a quorum.
-	Called(reader string)
-	// Reachable reports whether this node has lately heard from a node of its cluster.
-	Reachable(node uint64) bool
-	// Diverged records that a standby has entries that this cluster has lost, and reports whether an
-	// operator has given them up. mayFence reports that the standby is allowed to stop this cluster.
-	Diverged(ctx context.Context, standby string, d wire.Divergence, mayFence bool) (givenUp bool)
-}
-
 // notePositions records the positions of a heartbeat. No confirm waits for a backup, so a backup's
 // positions are recorded even if they were not compared.
 func (s *Server) notePositions(r *http.Request, q *wire.Beat) (all comparisons, d wire.Divergence) {
@@ -169,25 +158,24 @@ func (s *Server) notePositions(r *http.Request, q *wire.Beat) (all comparisons, 
 		return all, d
 	}
 	d = all.divergence()
-	switch notes, ok := s.o.Notes.(historyNotes); {
-	case !ok:
+	switch {
 	case d.Found():
-		d.GivenUp = notes.Diverged(r.Context(), q.Standby, d, s.mayFence(r))
-	case s.isCutOff(q.Positions, notes):
-		notes.Called(q.Reader)
+		d.GivenUp = s.o.Notes.Diverged(r.Context(), q.Standby, d, s.mayFence(r))
+	case s.isCutOff(q.Positions):
+		s.o.Notes.Called(q.Reader)
 	}
 	return all, d
 }
 
 // isCutOff reports whether this node reaches no leader in the group of one of the positions.
-func (s *Server) isCutOff(positions []wire.Position, notes historyNotes) bool {
+func (s *Server) isCutOff(positions []wire.Position) bool {
 	return slices.ContainsFunc(positions, func(at wire.Position) bool {
 		log := s.o.CurrentLogs()[at.Group]
 		if log == nil {
 			return false
 		}
 		leader := log.Status().Leader
-		return leader == 0 || !notes.Reachable(leader) // a learner never forgets its leader
+		return leader == 0 || !s.o.Notes.Reachable(leader) // a learner never forgets its leader
 	})
 }
 

@@ -31,7 +31,7 @@ func TestAPositionCountsOnlyOnceItIsFoundInTheLog(t *testing.T) {
 		"at=1,40 backup":                "(entries 1)",
 		"at=1,40 cluster=other":         "(mismatch 0)",
 		"at=1,40 cluster=":              "(entries 1) noted=1,40",
-		"at=1,40 backup beat >":         "(purged 0)",
+		"at=1,40 backup beat >":         "(entries 1)",
 		"at=1,40 at=0,40 backup beat >": "(entries 1)",
 		"backup beat at=1,40":           "(entries 1)",
 	})

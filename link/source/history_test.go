@@ -1,7 +1,6 @@
 package source
 
 import (
-	"context"
 	"testing"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -81,9 +80,8 @@ type calledNotes struct {
 	called bool
 }
 
-func (n *calledNotes) Called(string)                                              { n.called = true }
-func (*calledNotes) Reachable(node uint64) bool                                   { return node == 2 }
-func (*calledNotes) Diverged(context.Context, string, wire.Divergence, bool) bool { return false }
+func (n *calledNotes) Called(string)            { n.called = true }
+func (*calledNotes) Reachable(node uint64) bool { return node == 2 }
 
 func TestANodeThatReachesNoLeaderRecordsHeartbeatsThatItCannotCheck(t *testing.T) {
 	for leader, want := range map[uint64]bool{0: true, 2: false, 3: true} {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/feature"
-	"github.com/understudy-mq/understudy/internal/switchid"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
@@ -42,11 +41,7 @@ func (b *buffer) to(w io.Writer) *bufio.Writer {
 // read returns the entries after a position, as soon as there are any.
 func (s *Server) read(w http.ResponseWriter, r *http.Request) {
 	var q wire.ReadRequest
-	if !s.decode(w, r, &q) || !s.checkReader(w, r, q.Reader, q.Standby) {
-		return
-	}
-	if s.mistakesFence(q) {
-		s.refuse(w, r, http.StatusConflict, "this cluster is switching over to another standby")
+	if !s.decode(w, r, &q) || !s.checkLevel(w, r, q.Level) || !s.checkReader(w, r, q.Reader, q.Standby) {
 		return
 	}
 	log := s.o.CurrentLogs()[q.After.Group]
@@ -66,9 +61,14 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request) {
 	s.answer(w, log, q)
 }
 
-// mistakesFence reports whether a standby of an older release would promote itself for another standby's switchover.
-func (s *Server) mistakesFence(q wire.ReadRequest) bool {
-	return !feature.TargetedFences.In(q.Level) && !wire.IsBackup(q.Reader) && switchid.Excludes(s.o.Identity().Switch, q.Standby)
+// checkLevel refuses a standby or backup that could not apply this cluster's log. A level of 0 is unknown.
+func (s *Server) checkLevel(w http.ResponseWriter, r *http.Request, level uint64) bool {
+	older := level > 0 && level < feature.Floor
+	if older {
+		s.refuse(w, r, http.StatusConflict, "the standby or backup runs a release older than "+feature.FloorRelease+
+			": stop all its nodes, and upgrade them together")
+	}
+	return !older
 }
 
 // acknowledges reports whether a request for entries also acknowledges the earlier ones, which
@@ -151,24 +151,8 @@ func (s *Server) begin(log Log, q wire.ReadRequest) (wire.Head, []replication.Li
 	if q.Cluster != "" && q.Cluster != id.Cluster {
 		head.Status = wire.Mismatch
 		first.Entries = nil
-	} else if s.outgrown(q) {
-		head.Status = wire.Purged
-		first.Entries = nil
 	}
 	return head, first.Entries, nil
-}
-
-// outgrown reports whether a read comes from an older release's backup that does not know all of
-// the cluster's groups. It would never notice an added group, so it must be made to start a new
-// backup.
-func (s *Server) outgrown(q wire.ReadRequest) bool {
-	if feature.BackupsFollowNewGroups.In(q.Level) || !wire.IsBackup(q.Reader) {
-		return false
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	r := s.readers[q.Reader]
-	return r != nil && len(r.Positions) > 0 && len(r.Positions) < len(s.o.CurrentLogs())
 }
 
 var statuses = map[replication.ReadStatus]wire.Status{
@@ -211,7 +195,7 @@ func writeEntries(
 // beat records a standby's position in every group, and returns this node's applied indexes.
 func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	var q wire.Beat
-	if !s.decode(w, r, &q) || !s.checkReader(w, r, q.Reader, q.Standby) {
+	if !s.decode(w, r, &q) || !s.checkLevel(w, r, q.Level) || !s.checkReader(w, r, q.Reader, q.Standby) {
 		return
 	}
 	id, now := s.o.Identity(), s.now().UnixMilli()
@@ -222,10 +206,10 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	if paired {
 		s.o.Failover.Beat(q.Standby, q.Failover)
 	}
-	if notes, ok := s.o.Notes.(backupNotes); ok && q.Restorable > 0 && q.Cluster == id.Cluster && wire.IsBackup(q.Reader) {
-		notes.BackedUp(q.Restorable)
-		if jobs, ok := notes.(jobNotes); ok && q.Destination != "" {
-			jobs.JobReported(&q)
+	if q.Restorable > 0 && q.Cluster == id.Cluster && wire.IsBackup(q.Reader) {
+		s.o.Notes.BackedUp(q.Restorable)
+		if q.Destination != "" {
+			s.o.Notes.JobReported(&q)
 		}
 	}
 	if s.o.Seeds != nil && q.Restorable > 0 && wire.IsBackup(q.Reader) { // a complete backup has stored its snapshot
@@ -300,12 +284,6 @@ func (s *Server) exchangeAddresses(r *http.Request, q *wire.Beat) *wire.ClientAd
 	return new(s.o.Clients.Own())
 }
 
-// backupNotes is implemented by a Notes that also records the progress of backups.
-type backupNotes interface {
-	// BackedUp records that a backup of this cluster can be restored up to a time (Unix ms).
-	BackedUp(until int64)
-}
-
 // done forgets a standby or backup, and releases its log retention and its snapshot.
 func (s *Server) done(reader string) {
 	s.o.Notes.Done(reader)
@@ -315,10 +293,4 @@ func (s *Server) done(reader string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.readers, reader)
-}
-
-// jobNotes is implemented by a backupNotes that also tells the jobs apart.
-type jobNotes interface {
-	// JobReported records the heartbeat of a complete backup that names its destination.
-	JobReported(*wire.Beat)
 }

@@ -11,8 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/facts"
 	"github.com/understudy-mq/understudy/internal/replay"
@@ -61,7 +59,7 @@ func newScene(t *testing.T) *scene {
 		o.Logs = map[uint64]Log{0: sceneLog{newEndless(50), s}, 1: sceneLog{newEndless(50), s}}
 		o.Notes, o.Failover, o.Clients = sceneNotes{&noted{}, s}, s, s
 		o.Trusted = func(*http.Request) bool { return s.is["may-fence"] }
-		o.Seeds, _ = OpenSeedsOn(vfs.NewMem(), "seeds", map[uint64]Exporter{0: &s.picture, 1: &s.picture}, o.Logger)
+		o.Seeds = NewSeeds(func() map[uint64]Exporter { return map[uint64]Exporter{0: &s.picture, 1: &s.picture} }, o.Logger)
 	})
 	return s
 }

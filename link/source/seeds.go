@@ -3,7 +3,6 @@ package source
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/uuid"
 
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -33,36 +31,18 @@ type Exporter interface {
 }
 
 // Seeds keeps snapshots of the whole cluster open, for standbys and backups to download. They are
-// read from the store and the log. Only a group that a node of an older release relays is copied to
-// a local file. After a restart of this node, a download begins again with a new snapshot.
+// read from the store and the log. After a restart of this node, a download begins again with a new snapshot.
 type Seeds struct {
-	// Room returns an error if this node's disk has no room for more of such a file. May be nil.
-	Room func() error
-	// Groups returns the groups to include in a snapshot. The default returns those given to
-	// OpenSeeds.
-	Groups func() map[uint64]Exporter
-
-	fs     vfs.FS
-	dir    string
+	groups func() map[uint64]Exporter
 	logger *slog.Logger
 
 	mu    sync.Mutex
 	seeds map[string]*snapshot // keyed by the reader's name
 }
 
-// OpenSeeds returns a Seeds that stores its files in dir, and deletes any that an earlier process
-// left there.
-func OpenSeeds(dir string, groups map[uint64]Exporter, logger *slog.Logger) (*Seeds, error) {
-	return OpenSeedsOn(vfs.Default, dir, groups, logger)
-}
-
-// OpenSeedsOn is OpenSeeds on the file system of a data directory, which may encrypt the files.
-func OpenSeedsOn(fs vfs.FS, dir string, groups map[uint64]Exporter, logger *slog.Logger) (*Seeds, error) {
-	if err := fs.RemoveAll(dir); err != nil {
-		return nil, fmt.Errorf("directory of initial snapshots: %w", err)
-	}
-	all := func() map[uint64]Exporter { return groups }
-	return &Seeds{Groups: all, fs: fs, dir: dir, logger: logger, seeds: map[string]*snapshot{}}, nil
+// NewSeeds returns a Seeds without snapshots. groups returns the groups to include in one.
+func NewSeeds(groups func() map[uint64]Exporter, logger *slog.Logger) *Seeds {
+	return &Seeds{groups: groups, logger: logger, seeds: map[string]*snapshot{}}
 }
 
 var (

@@ -10,8 +10,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -28,7 +26,6 @@ import (
 type picture struct {
 	text         string
 	err          error
-	once         bool // the snapshot can be written only once
 	open, passes atomic.Int32
 	pause        time.Duration // before each MiB
 	ready        chan struct{} // if not nil, Export waits for this channel
@@ -50,8 +47,8 @@ type textSnapshot struct{ *picture }
 
 func (c textSnapshot) Index() uint64                      { return 5 }
 func (c textSnapshot) Term() uint64                       { return 2 }
+func (c textSnapshot) Retained() int64                    { return 0 }
 func (c textSnapshot) Conf() []byte                       { return nil }
-func (c textSnapshot) WritesOnce() bool                   { return c.once }
 func (c textSnapshot) WriteTo(w io.Writer) (int64, error) { return c.WriteWhole(w) }
 
 func (c textSnapshot) WriteWhole(w io.Writer) (int64, error) {
@@ -73,17 +70,7 @@ func (c textSnapshot) Close() error {
 // seeding returns a test server that serves snapshots of group 1.
 func seeding(t *testing.T, p *picture) (*rig, *Seeds) {
 	t.Helper()
-	dir := filepath.Join(t.TempDir(), "seeds")
-	if err := os.MkdirAll(filepath.Join(dir, "of an earlier process"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	s, err := OpenSeeds(dir, map[uint64]Exporter{1: p}, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("what an earlier process left is there: %v", err)
-	}
+	s := NewSeeds(func() map[uint64]Exporter { return map[uint64]Exporter{1: p} }, slog.New(slog.DiscardHandler))
 	t.Cleanup(func() {
 		for reader := range s.seeds {
 			s.drop(reader)
@@ -117,25 +104,6 @@ func (r *rig) get(path, part string) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
 	r.ServeHTTP(w, q)
 	return w
-}
-
-func TestOnlyASnapshotThatCannotBeRepeatedNeedsDiskSpace(t *testing.T) {
-	for _, c := range []struct{ once, full bool }{{false, true}, {true, true}, {true, false}} {
-		replay.Test(t, func(t *testing.T) {
-			p := &picture{text: "state", once: c.once}
-			r, s := seeding(t, p)
-			if c.full {
-				s.Room = func() error { return errors.New("the disk has 5 MiB free") }
-			}
-			seed, status := r.seedFor("reader")
-			served := status == http.StatusOK && r.get(wire.PathSeed+"/"+seed.ID+"/1", "").Body.String() == p.text
-			synctest.Wait()
-			files, _ := os.ReadDir(s.dir)
-			if served == (c.once && c.full) || (len(files) == 0) != c.full || (p.passes.Load() == 1) != c.once {
-				t.Errorf("%+v: status %d, files %v, %d passes", c, status, files, p.passes.Load())
-			}
-		})
-	}
 }
 
 func TestAnInitialSnapshotIsServedInPartsWithItsChecksum(t *testing.T) {

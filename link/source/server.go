@@ -47,8 +47,6 @@ type Identity struct {
 	Former     string // the cluster in whose place this one was promoted
 	Role       string // primary, standby, promoted
 	Fenced     bool
-	// Switch is the switchover for which the cluster drains or is fenced, or "".
-	Switch string
 	// Joining is set until the node has received its cluster's state. Only Cluster is valid meanwhile.
 	Joining bool
 }
@@ -68,6 +66,21 @@ type Notes interface {
 	// Hurried reports whether confirms in the group wait for the standby, so that entries must be sent
 	// without a batching delay.
 	Hurried(group uint64) bool
+	// CatchingUp records that a standby has received or stored more of a backlog. It must not block.
+	CatchingUp(reader string)
+
+	// BackedUp records that a backup of this cluster can be restored up to a time (Unix ms).
+	BackedUp(until int64)
+	// JobReported records the heartbeat of a complete backup that names its destination.
+	JobReported(*wire.Beat)
+
+	// Called records the heartbeat of a standby whose positions this node cannot check, as without a quorum.
+	Called(reader string)
+	// Reachable reports whether this node has lately heard from a node of its cluster.
+	Reachable(node uint64) bool
+	// Diverged records that a standby has entries that this cluster has lost, and reports whether an
+	// operator has given them up. mayFence reports that the standby is allowed to stop this cluster.
+	Diverged(ctx context.Context, standby string, d wire.Divergence, mayFence bool) (givenUp bool)
 }
 
 // Failover exchanges the messages of automatic failover with standbys that have the permission to

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/link/internal/notestest"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -27,6 +29,7 @@ func (still) Committed(context.Context) (uint64, error) { return 1 << 40, nil }
 
 // asked records the calls that the server makes to its Notes and Switch.
 type asked struct {
+	notestest.Ignored
 	notes, switches int
 	returned, done  string
 }
@@ -35,7 +38,6 @@ func (a *asked) Note(string, string, uint64, []wire.Position) { a.notes++ }
 func (a *asked) Hurried(uint64) bool                          { return true }
 func (a *asked) Returned(former string)                       { a.returned = former }
 func (a *asked) Done(reader string)                           { a.done = reader }
-func (a *asked) Held(string) *wire.Hold                       { return nil }
 func (a *asked) Drain(context.Context, wire.Drain) (wire.DrainAnswer, error) {
 	a.switches++
 	return wire.DrainAnswer{}, nil
@@ -57,7 +59,7 @@ func gatekeeper(t *testing.T, read, fence string) (*Server, *asked) {
 		if err := os.WriteFile(name, []byte(token), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		x, err := OpenTokens(name, slog.New(slog.DiscardHandler))
+		x, err := OpenTokens(platform.Host{}, name, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}

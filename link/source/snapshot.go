@@ -9,14 +9,10 @@ import (
 	"hash/crc32"
 	"io"
 	"maps"
-	"path/filepath"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -24,9 +20,6 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
 )
-
-// roomInterval is the number of bytes that are spooled between two checks of the free space.
-const roomInterval = 4 << 20
 
 var errChanged = errors.New("its bytes have changed since they were measured")
 
@@ -66,7 +59,7 @@ type pass struct {
 
 // prepare takes and measures the snapshot of every group.
 func (p *snapshot) prepare() error {
-	groups := p.owner.Groups()
+	groups := p.owner.groups()
 	for _, g := range slices.Sorted(maps.Keys(groups)) {
 		if err := p.add(g, groups[g]); err != nil {
 			return fmt.Errorf("snapshot of group %d: %w", g, err)
@@ -82,15 +75,11 @@ func (p *snapshot) add(group uint64, from Exporter) error {
 		return err
 	}
 	c := content{WriterTo: export}
-	if export.Repeatable() {
-		p.exports = append(p.exports, export)
-		context.AfterFunc(export.Context(), func() {
-			defer panics.Recover(p.owner.logger, panics.Link, nil)
-			p.release(context.Cause(export.Context()))
-		})
-	} else if c.WriterTo, err = p.spool(group, export); err != nil {
-		return err
-	}
+	p.exports = append(p.exports, export)
+	context.AfterFunc(export.Context(), func() {
+		defer panics.Recover(p.owner.logger, panics.Link, nil)
+		p.release(context.Cause(export.Context()))
+	})
 	sum := sha256.New()
 	crc := crc32.NewIEEE()
 	size, err := c.WriteTo(io.MultiWriter(sum, crc, observer(func(n int) error {
@@ -113,47 +102,6 @@ func (p *snapshot) add(group uint64, from Exporter) error {
 type observer func(bytes int) error
 
 func (o observer) Write(b []byte) (int, error) { return len(b), o(len(b)) }
-
-func (p *snapshot) dir() string { return filepath.Join(p.owner.dir, p.ID) }
-
-// spool copies an export that can be read only once to a file, and closes the export.
-func (p *snapshot) spool(group uint64, export *replication.Export) (f spooled, err error) {
-	defer func() { err = errors.Join(err, export.Close()) }()
-	f = spooled{p.owner.fs, filepath.Join(p.dir(), strconv.FormatUint(group, 10))}
-	if err := f.fs.MkdirAll(p.dir(), 0o700); err != nil {
-		return f, err
-	}
-	out, err := f.fs.Create(f.path, vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return f, err
-	}
-	allowed := 0
-	guard := observer(func(n int) error {
-		allowed -= n
-		if allowed >= 0 || p.owner.Room == nil {
-			return context.Cause(p.ctx)
-		}
-		allowed = roomInterval
-		return p.owner.Room()
-	})
-	_, err = export.WriteTo(io.MultiWriter(guard, out))
-	return f, errors.Join(err, out.Close())
-}
-
-// spooled is a group's snapshot in a file. It is not synced, because the next start deletes it.
-type spooled struct {
-	fs   vfs.FS
-	path string
-}
-
-func (f spooled) WriteTo(w io.Writer) (int64, error) {
-	in, err := f.fs.Open(f.path)
-	if err != nil {
-		return 0, err
-	}
-	defer in.Close()
-	return io.Copy(w, in)
-}
 
 // reads reports whether a pass over a file has begun.
 func (p *snapshot) reads(file int) bool {
@@ -202,7 +150,7 @@ func (c content) repeat(w io.Writer) error {
 	return err
 }
 
-// close frees the memory, the log and the files of a released snapshot.
+// close frees the memory and the log of a released snapshot.
 func (p *snapshot) close() (err error) {
 	p.owner.mu.Lock()
 	p.pass = nil
@@ -211,5 +159,5 @@ func (p *snapshot) close() (err error) {
 	for _, export := range p.exports {
 		err = errors.Join(err, export.Close())
 	}
-	return errors.Join(err, p.owner.fs.RemoveAll(p.dir()))
+	return err
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/replay"
+	"github.com/understudy-mq/understudy/link/internal/notestest"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -88,6 +89,7 @@ type note struct {
 
 // noted is a Notes that records its calls.
 type noted struct {
+	notestest.Ignored
 	list    []note
 	hurried bool
 	done    string
@@ -98,7 +100,6 @@ func (n *noted) Note(reader, _ string, level uint64, at []wire.Position) {
 }
 
 func (n *noted) Hurried(uint64) bool { return n.hurried }
-func (n *noted) Returned(string)     {}
 func (n *noted) Done(reader string)  { n.done = reader }
 
 func (n *noted) Held(reader string) *wire.Hold {
@@ -147,7 +148,7 @@ func (r *rig) post(path, token string, body any) *httptest.ResponseRecorder {
 }
 
 func ask(after uint64) wire.ReadRequest {
-	return wire.ReadRequest{Reader: "reader", Standby: "standby", BytesMax: 1 << 20, WaitMillis: 10_000, Level: 3,
+	return wire.ReadRequest{Reader: "reader", Standby: "standby", BytesMax: 1 << 20, WaitMillis: 10_000, Level: 8,
 		After: wire.Position{Group: 1, Position: entry.Position{Index: after}}}
 }
 
@@ -312,7 +313,7 @@ func TestEveryReadAndHeartbeatIsRecorded(t *testing.T) {
 	w := r.post(wire.PathBeat, "", wire.Beat{
 		Reader:    "reader",
 		Standby:   "standby",
-		Level:     4,
+		Level:     9,
 		Positions: []wire.Position{{Group: 1}, {Group: 77}},
 	})
 	var a wire.BeatAnswer
@@ -323,11 +324,11 @@ func TestEveryReadAndHeartbeatIsRecorded(t *testing.T) {
 	if a.Hold == nil || *a.Hold != *r.notes.Held("reader") {
 		t.Errorf("what is held is told as %+v", a.Hold)
 	}
-	if l := r.notes.list; len(l) != 2 || l[0].at[0].Index != 2 || l[0].level != 3 || l[1].level != 4 {
+	if l := r.notes.list; len(l) != 2 || l[0].at[0].Index != 2 || l[0].level != 8 || l[1].level != 9 {
 		t.Errorf("noted %+v", l)
 	}
 	readers := r.Readers()
-	if len(readers) != 1 || readers[0].Name != "reader" || readers[0].Level != 4 || len(readers[0].Positions) != 1 {
+	if len(readers) != 1 || readers[0].Name != "reader" || readers[0].Level != 9 || len(readers[0].Positions) != 1 {
 		t.Errorf("readers %+v", readers)
 	}
 }

@@ -116,16 +116,9 @@ func (x *stream) serve(acks io.Reader) {
 	}
 }
 
-// backlogNotes is implemented by a Notes that tells a slow standby from a lost one.
-type backlogNotes interface {
-	// CatchingUp records that a standby has received or stored more of a backlog. It must not block.
-	CatchingUp(reader string)
-}
-
 // receiveAcks records the reader's positions until the connection fails. An acknowledgement
 // releases confirms, so one for an entry that was not sent ends the stream.
 func (x *stream) receiveAcks(r io.Reader, q wire.ReadRequest) {
-	notes, wanted := x.server.o.Notes.(backlogNotes)
 	for acked := q.After.Index; ; {
 		ack, err := duplex.ReadAck(r)
 		if err != nil {
@@ -136,8 +129,8 @@ func (x *stream) receiveAcks(r io.Reader, q wire.ReadRequest) {
 		if foreign {
 			return
 		}
-		if wanted && late && (ack.Receiving || ack.Index > acked) {
-			notes.CatchingUp(q.Reader)
+		if late && (ack.Receiving || ack.Index > acked) {
+			x.server.o.Notes.CatchingUp(q.Reader)
 		}
 		acked = max(acked, ack.Index)
 		_ = x.conn.SetDeadline(time.Now().Add(ackTimeout))

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/platform"
-	"github.com/understudy-mq/understudy/internal/tokenfile"
+	"github.com/understudy-mq/understudy/internal/secretfile"
 )
 
 // tokensMax is how many tokens a file may hold: the present one and, while it is being replaced,
@@ -36,14 +36,8 @@ type stamp struct {
 	size int64
 }
 
-// OpenTokens reads the token file at path. It fails if the file is unreadable or has more than two
-// tokens.
-func OpenTokens(path string, logger *slog.Logger) (*Tokens, error) {
-	return OpenTokensOn(platform.Host{}, path, logger)
-}
-
-// OpenTokensOn reads a token file from the given host's file system; see OpenTokens.
-func OpenTokensOn(host platform.Host, path string, logger *slog.Logger) (*Tokens, error) {
+// OpenTokens reads a host's token file. It fails if the file is unreadable or has more than two tokens.
+func OpenTokens(host platform.Host, path string, logger *slog.Logger) (*Tokens, error) {
 	t := &Tokens{host: host, path: path, logger: logger}
 	seen, hashes, err := t.read(true)
 	if err != nil {
@@ -66,7 +60,10 @@ func (t *Tokens) read(starting bool) (seen stamp, hashes [][sha256.Size]byte, er
 	if err != nil {
 		return seen, nil, fmt.Errorf("link tokens: %w", err)
 	}
-	tokens := tokenfile.Parse(b)
+	tokens, err := secretfile.Tokens(b)
+	if err != nil {
+		return seen, nil, fmt.Errorf("link tokens: %s: %w", path, err)
+	}
 	if len(tokens) > tokensMax {
 		return seen, nil, fmt.Errorf("link tokens: %s holds %d tokens, and the limit is %d, one per line", path, len(tokens), tokensMax)
 	}

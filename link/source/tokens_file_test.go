@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 func TestCommentsAreNotTokensAndNewTokensMustBeLong(t *testing.T) {
@@ -17,7 +19,7 @@ func TestCommentsAreNotTokensAndNewTokensMustBeLong(t *testing.T) {
 	}
 	write("# for the standby\n#retired\nq7z\n")
 	var log strings.Builder
-	tokens, err := OpenTokens(path, slog.New(slog.NewTextHandler(&log, nil)))
+	tokens, err := OpenTokens(platform.Host{}, path, slog.New(slog.NewTextHandler(&log, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -30,7 +31,7 @@ func tokens(t *testing.T, lines ...string) (*Tokens, string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "tokens")
 	write(t, path, 0, lines...)
-	x, err := OpenTokens(path, slog.New(slog.DiscardHandler))
+	x, err := OpenTokens(platform.Host{}, path, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,11 +67,12 @@ func TestTwoTokensAreValidAtOnceAndTheFileIsReloaded(t *testing.T) {
 
 func TestAnInvalidTokenFileIsAnError(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens")
-	if _, err := OpenTokens(path, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), path) {
+	if _, err := OpenTokens(platform.Host{}, path, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), path) {
 		t.Errorf("no file: %v", err)
 	}
 	write(t, path, 0, "a", "b", "c")
-	if _, err := OpenTokens(path, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), "the limit is 2") {
+	if _, err := OpenTokens(platform.Host{}, path, slog.New(slog.DiscardHandler)); err == nil ||
+		!strings.Contains(err.Error(), "the limit is 2") {
 		t.Errorf("three: %v", err)
 	}
 }

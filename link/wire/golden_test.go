@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/golden"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/testing/golden"
 )
 
 // The golden file pins the encoding of an answer to a read, for the version in its first line.

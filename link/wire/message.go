@@ -78,16 +78,20 @@ type Beat struct {
 	// Restorable is the time (Unix ms) up to which a complete backup of Cluster can be restored.
 	Restorable int64 `json:"restorable,omitempty"`
 	// Destination and Continuous tell a backup's job from the others. They come with Restorable, except from an
-	// automatic backup and from release 0.6.0 or older.
+	// automatic backup.
 	Destination string `json:"destination,omitempty"`
 	Continuous  bool   `json:"continuous,omitempty"`
+	// Host is the machine on which Destination is a directory. Earlier are the readers of the newest backups that
+	// the directory had before, by which a job is recognized after it has moved to another machine.
+	Host    string   `json:"host,omitempty"`
+	Earlier []string `json:"earlier,omitempty"`
 	// Encrypted is set if the reader encrypts the data that it stores.
 	Encrypted bool `json:"encrypted,omitempty"`
 	// Site is the name of the standby's site, for operators only.
 	Site string `json:"site,omitempty"`
 	// Clients has the addresses at which the standby would serve clients. It may be nil.
 	Clients *ClientAddresses `json:"clients,omitempty"`
-	// Readiness is nil for a backup, and for a standby of release 0.6.0 or older.
+	// Readiness is nil for a backup.
 	Readiness *Readiness `json:"readiness,omitempty"`
 	// Alert is the worst problem of the standby's node; nil for none.
 	Alert *Alert `json:"alert,omitempty"`
@@ -104,8 +108,8 @@ type BeatAnswer struct {
 	Fenced     bool             `json:"fenced"`
 	Groups     []GroupBeat      `json:"groups"`
 	Hold       *Hold            `json:"hold,omitempty"` // the node's log retention for this standby
-	// Backups is set if the node distinguishes backups from standbys (see IsBackup). An older node
-	// might make confirms wait for a backup.
+	// Backups is set by every node that tells backups from standbys (see IsBackup). A backup refuses
+	// any other, which could make confirms wait for it.
 	Backups bool `json:"backups,omitempty"`
 	// Former is the cluster in whose place this one was promoted.
 	Former string `json:"former,omitempty"`
@@ -188,7 +192,7 @@ type SeedRequest struct {
 	Reader  string `json:"reader"`
 	Standby string `json:"standby,omitempty"`
 	// Renews is the id of a snapshot that the standby is downloading or loading. The request then only
-	// renews the log retention. Older releases ignore the field, and renew it too.
+	// renews the log retention.
 	Renews string `json:"renews,omitempty"`
 }
 

@@ -14,5 +14,5 @@
 //
 // Concurrency: calls are independent, but must not run concurrently on the same name.
 //
-// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
+// Not a supported API: the exported names exist for Understudy's own use, and may change.
 package durable

@@ -8,7 +8,7 @@
 // Corruption of synced data fails Open with a DamageError that names the file and offset. With a
 // Tolerance, Open continues, and reports any record that may be lost.
 // Old bytes of a recycled file never pass for records. A segment is
-// removed only when no group or pin needs it, and never holds the only copy of a vote, term or
+// removed only when no group needs it, and never holds the only copy of a vote, term or
 // truncation point.
 //
 // Not guaranteed: that a Write without Sync survives more than the end of the process. Zeros in
@@ -27,5 +27,5 @@
 // Options.Full runs under Log.fullMu. Drop waits for the writer while it holds Log.dropMu, so
 // neither Options.Full nor a done callback may call Drop.
 //
-// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
+// Not a supported API: the exported names exist for Understudy's own use, and may change.
 package log

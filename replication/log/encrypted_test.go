@@ -7,9 +7,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/understudy-mq/understudy/cmd/pagecache"
 	"github.com/understudy-mq/understudy/internal/atrest"
 	"github.com/understudy-mq/understudy/internal/atrest/atresttest"
+	"github.com/understudy-mq/understudy/internal/testing/pagecache"
 )
 
 // The scenario of failEachCall recycles segments, repeats failed writes and rewrites torn tails,

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/golden"
+	"github.com/understudy-mq/understudy/internal/testing/golden"
 )
 
 // The golden file pins the encoding of a segment's header and records, for formatVersion.

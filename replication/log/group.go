@@ -20,7 +20,6 @@ type Group struct {
 	hard     *raftpb.HardState
 	conf     *raftpb.ConfState
 	snapshot func() (*raftpb.Snapshot, error)
-	pins     map[*pin]struct{}
 	verified verifiedCache
 	summed   [summedMax]summed // checksums of recent large entries, at index % summedMax
 
@@ -33,9 +32,6 @@ type Group struct {
 }
 
 var _ raft.Storage = (*Group)(nil)
-
-// pin keeps a group's entries from index on readable, even if the log is truncated beyond them.
-type pin struct{ index uint64 }
 
 // Write is the data of one Append. Its parts are stored in this order: the snapshot marker, the
 // hard state, the entries.
@@ -52,7 +48,7 @@ type Write struct {
 }
 
 func newGroup(l *Log, id uint64) *Group {
-	return &Group{log: l, id: id, index: newIndex(), conf: &raftpb.ConfState{}, pins: map[*pin]struct{}{},
+	return &Group{log: l, id: id, index: newIndex(), conf: &raftpb.ConfState{},
 		written: groupState{group: id}}
 }
 
@@ -142,35 +138,12 @@ func (g *Group) TruncateTo(index, term uint64) {
 	}
 	p := position{index, term}
 	g.index.truncate(p)
-	g.trim()
+	g.index.trim()
 	g.log.enqueue(op{group: g, truncate: p})
 }
 
-// trim drops from the in-memory index the entries that Raft does not need and no caller has pinned.
-// g.mu is held.
-func (g *Group) trim() {
-	keep := g.index.truncated.index + 1
-	for p := range g.pins {
-		keep = min(keep, p.index)
-	}
-	g.index.trim(keep)
-}
-
-func (g *Group) pin(index uint64) (release func()) {
-	p := &pin{index}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.pins[p] = struct{}{}
-	return func() {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		delete(g.pins, p)
-		g.trim()
-	}
-}
-
 // needs reports whether the group still needs a segment, whose entries of this group are r. That is
-// so if Raft or a pin needs an entry up to r.Last that is stored in this segment or an older one.
+// so if Raft needs an entry up to r.Last that is stored in this segment or an older one.
 // Older segments count because recovery cannot reach later entries across a gap. If the segment is
 // not needed, point is the truncation that must be on disk before it is dropped.
 func (g *Group) needs(r GroupRange, segment uint64) (point uint64, needed bool) {

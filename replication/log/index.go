@@ -23,12 +23,11 @@ func (s slot) bytes() int                  { return int(s.size & dataBytesMax) }
 func (s slot) entryType() raftpb.EntryType { return raftpb.EntryType(s.size >> 30) }
 
 // index is the in-memory index of a group's log: a slot for each entry from base on, and a cache of
-// the newest entries. Raft sees only the entries after truncated; earlier ones are kept for pins.
+// the newest entries. Raft sees only the entries after truncated.
 type index struct {
 	truncated position // the last entry that Raft no longer needs; it never moves back
 	restarted uint64   // the index of the last snapshot that has replaced the log, if this process has seen one
-	// base is the index of slots[0]. After recovery it is at most truncated.index+1, and is lower
-	// only while earlier entries are pinned.
+	// base is the index of slots[0]. After recovery it is at most truncated.index+1.
 	base  uint64
 	slots []slot // one for each entry from base to the log's last, without gaps
 	spent int    // slots trimmed from the front of the backing array
@@ -48,7 +47,7 @@ func (x *index) lastPosition() position {
 	return x.truncated
 }
 
-// at returns the disk location of an entry that Raft still needs or a caller has pinned.
+// at returns the disk location of an entry that Raft still needs.
 func (x *index) at(i uint64) (slot, error) {
 	if i < x.base {
 		return slot{}, raft.ErrCompacted
@@ -145,10 +144,9 @@ func (x *index) truncate(p position) {
 	x.truncated = p
 }
 
-// trim forgets the entries below keep, except those that Raft needs, in amortized constant time per
-// entry.
-func (x *index) trim(keep uint64) {
-	keep = min(keep, x.truncated.index+1)
+// trim forgets the entries that Raft no longer needs, in amortized constant time per entry.
+func (x *index) trim() {
+	keep := x.truncated.index + 1
 	if keep <= x.base {
 		return
 	}

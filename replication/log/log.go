@@ -190,11 +190,6 @@ func (l *Log) allGroups() []*Group {
 	return out
 }
 
-// Pin keeps the group's entries from index on readable by Bytes, despite truncation, until release
-// is called. It does not restore entries that are already truncated, and a snapshot marker discards
-// pinned entries too.
-func (l *Log) Pin(group, index uint64) (release func()) { return l.Group(group).pin(index) }
-
 // Stats returns the log's counters and sizes.
 func (l *Log) Stats() Stats {
 	s := Stats{Bytes: l.stats.bytes.Load(), Writes: l.stats.writes.Load(), Syncs: l.stats.syncs.Load(), TailBytes: l.stats.tail.Load()}

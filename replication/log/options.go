@@ -129,8 +129,7 @@ var ErrNoFile = errors.New("no file can be opened")
 // ErrClosed is returned by a Log that is closed or has failed.
 var ErrClosed = errors.New("log is closed")
 
-// ErrNeeded is returned by Drop for a segment that is being written, that a group still needs, or
-// that is pinned.
+// ErrNeeded is returned by Drop for a segment that is being written, or that a group still needs.
 var ErrNeeded = errors.New("segment is still needed")
 
 // ErrBounds is returned by Bytes for a byte range that lies outside its entry's data.

@@ -351,7 +351,7 @@ func (l *Log) replay(seg *segment, r record) {
 		g.hard = makeHardState(r.term, r.vote, r.index)
 	case KindTruncate:
 		g.index.truncate(p)
-		g.trim()
+		g.index.trim()
 	case KindSnapshot:
 		if p.index > g.index.truncated.index {
 			g.index.restart(p)
@@ -363,7 +363,7 @@ func (l *Log) replay(seg *segment, r record) {
 // are missing at this point; settleGroups later checks that they were truncated.
 func (g *Group) replayState(s groupState, seg *segment) {
 	g.index.truncate(s.truncated)
-	g.trim()
+	g.index.trim()
 	if g.log.o.Tolerance != nil {
 		g.anchor(s.last, seg)
 	} else if g.index.last() != s.last.index { // a dropped segment had replaced or continued the indexed entries

@@ -3,7 +3,6 @@ package log
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -164,5 +163,5 @@ func (l *Log) copyRecords(seg *segment, to io.Writer, fetch func(group, index ui
 		_, err = out.Write(bytes.Join(buf.pieces(), nil))
 		return err
 	})
-	return cmp.Or(err, out.Flush())
+	return errors.Join(err, out.Flush())
 }

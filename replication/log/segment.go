@@ -198,7 +198,7 @@ func reserve(f vfs.File, size int64) error {
 	return nil
 }
 
-// Drop removes a sealed segment that no group and no pin needs (ErrNeeded otherwise), first making
+// Drop removes a sealed segment that no group needs (ErrNeeded otherwise), first making
 // sure that the truncation points that allow it are on disk. It blocks for as long as an fsync
 // takes.
 func (l *Log) Drop(id uint64) error {

@@ -106,9 +106,7 @@ func TestOverwrittenEntriesDoNotReturnWhenTheirReplacementIsDropped(t *testing.T
 	appendSync(t, g, Write{Entries: testEntries(1, 11, 12, 2, 1000)})    // in segment 2
 	appendSync(t, other, Write{Entries: testEntries(2, 61, 130, 1, 1000)})
 	g.TruncateTo(12, 2)
-	release := l.Pin(2, 1)
 	other.TruncateTo(130, 1)
-	release()
 	mustFlush(t, l)
 	if err := l.Drop(2); err != nil {
 		t.Fatal(err)
@@ -270,43 +268,6 @@ func TestFilesOfAnotherSizeAreNotUsedAgain(t *testing.T) {
 		if info, err := mem.Stat(l.sparePath(n)); err != nil || info.Size() != o.SegmentBytes {
 			t.Errorf("a spare file has %d bytes, want %d (%v)", info.Size(), o.SegmentBytes, err)
 		}
-	}
-}
-
-func TestPinKeepsTruncatedEntriesReadable(t *testing.T) {
-	o := testOptions(t, vfs.NewMem())
-	o.TailBytes = 1
-	l := mustOpen(t, o)
-	defer mustClose(t, l)
-	g := l.Group(1)
-	appendSync(t, g, Write{Entries: testEntries(1, 1, 200, 4, 1000)})
-	release, later := l.Pin(1, 30), l.Pin(1, 31)
-	g.TruncateTo(200, 4)
-	if first, _ := g.FirstIndex(); first != 201 {
-		t.Fatalf("raft's first index is %d: a pin must not hold it", first)
-	}
-	if _, err := g.Entries(30, 31, 1); !errors.Is(err, raft.ErrCompacted) {
-		t.Fatalf("Entries of a truncated one: %v", err)
-	}
-	if got, err := g.Bytes(30, 0, 1000); err != nil || !bytes.Equal(got, testData(1, 30, 4, 1000)) {
-		t.Fatalf("a pinned entry cannot be read: %v", err)
-	}
-	if _, err := g.Bytes(29, 0, 1); !errors.Is(err, raft.ErrCompacted) {
-		t.Fatalf("the entry below the pin: %v", err)
-	}
-	if err := l.Drop(1); !errors.Is(err, ErrNeeded) {
-		t.Fatalf("a pinned segment was dropped: %v", err)
-	}
-	release()
-	if err := l.Drop(1); !errors.Is(err, ErrNeeded) {
-		t.Fatalf("a segment with a second pin was dropped: %v", err)
-	}
-	later()
-	if err := l.Drop(1); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := g.Bytes(31, 0, 1); !errors.Is(err, raft.ErrCompacted) {
-		t.Fatalf("after the release: %v", err)
 	}
 }
 

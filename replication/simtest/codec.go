@@ -32,7 +32,7 @@ func Codec() replication.Codec {
 			return append(appendBatchHead(dst, node, incarnation, seq, len(commands)), commands...)
 		},
 		AppendBatchHead: appendBatchHead,
-		NodeUp:          func(node, nonce uint64) []byte { return appendVarints([]byte{cmdNodeUp}, node, nonce) },
+		NodeUp:          func(_, node, nonce uint64) []byte { return appendVarints([]byte{cmdNodeUp}, node, nonce) },
 		NodeDown:        func(node, incarnation uint64) []byte { return appendVarints([]byte{cmdNodeDown}, node, incarnation) },
 		LeaderUp:        func(node, term uint64) []byte { return appendVarints([]byte{cmdLeaderUp}, node, term) },
 		Tick:            func() []byte { return []byte{cmdTick} },

@@ -11,5 +11,5 @@
 // Concurrency: a Machine serves one group of a replication.Node and does its own locking. A Sim
 // belongs to one goroutine.
 //
-// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
+// Not a supported API: the exported names exist for Understudy's own use, and may change.
 package simtest

@@ -11,11 +11,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/pagecache"
 	"github.com/understudy-mq/understudy/internal/damage"
 	"github.com/understudy-mq/understudy/internal/diskfault"
 	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/internal/simnet"
+	"github.com/understudy-mq/understudy/internal/testing/pagecache"
 	"github.com/understudy-mq/understudy/replication"
 )
 

@@ -441,10 +441,11 @@ func (m *Machine) Ticks() int {
 // snapshot is a copy of the state.
 type snapshot struct{ state }
 
-func (s *snapshot) Index() uint64 { return s.state.Index }
-func (s *snapshot) Term() uint64  { return s.state.Term }
-func (s *snapshot) Conf() []byte  { return s.state.Conf }
-func (s *snapshot) Close() error  { return nil }
+func (s *snapshot) Index() uint64   { return s.state.Index }
+func (s *snapshot) Term() uint64    { return s.state.Term }
+func (s *snapshot) Conf() []byte    { return s.state.Conf }
+func (s *snapshot) Close() error    { return nil }
+func (s *snapshot) Retained() int64 { return 0 }
 
 // pieceBytes is the size of the pieces in which a snapshot is written.
 const pieceBytes = 64

@@ -47,7 +47,7 @@ type account struct {
 	delivered int
 }
 
-// host is a node's part in the data group. It implements replication.Feeder.
+// host is a node's part in the data group. It gathers and delivers effects.
 type host struct {
 	*Machine
 	sim        *growth
@@ -63,8 +63,6 @@ type host struct {
 	own     []uint64
 	foreign map[uint64][]byte
 }
-
-var _ replication.Feeder = (*host)(nil)
 
 func (h *host) Apply(index, term uint64, data []byte) error {
 	before := len(h.Values())
@@ -131,12 +129,8 @@ func (h *host) Vacate(index, term uint64) error {
 	if h.open != nil {
 		h.sim.met["replicas discarded with clients"]++
 	}
-	h.state = NewMachine().state
-	h.staged = nil
 	h.own = nil
-	h.state.Index, h.state.Term = index, term
-	h.Machine.disk = h.state.clone()
-	return nil
+	return h.Machine.Vacate(index, term)
 }
 
 // ApplyConf syncs the log before it persists the state, as Checkpoint does.

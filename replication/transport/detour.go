@@ -53,7 +53,7 @@ func (t *Transport) reachesDirectly(id uint64) bool {
 
 // forwarders returns the nodes that may be able to forward a connection to a peer.
 func (t *Transport) forwarders(to uint64) []uint64 {
-	if refusal, _ := t.Refusal(to); refusal != "" || t.opts.Detours == nil || !t.opts.Detours() {
+	if refusal, _ := t.Refusal(to); refusal != "" {
 		return nil
 	}
 	return slices.DeleteFunc(t.peerIDs(), func(id uint64) bool { return id == to || !t.reachesDirectly(id) })
@@ -72,7 +72,8 @@ func (p *pipe) beginDetours(ctx context.Context) (end func()) {
 }
 
 func (p *pipe) runDetours(ctx context.Context) {
-	pause := firstDetourPause
+	pauses := task.Doubling(firstDetourPause, lastDetourPause)
+	pause := pauses.NextBackOff()
 	for turn := p.t.opts.Self + p.to; ctx.Err() == nil && (p.peer.avoidsDirect.Load() || task.Sleep(ctx, pause)); turn++ {
 		ids := p.t.forwarders(p.to)
 		if len(ids) == 0 {
@@ -82,11 +83,10 @@ func (p *pipe) runDetours(ctx context.Context) {
 		via := ids[turn%uint64(len(ids))]
 		conn, fr, err := p.dial(ctx, via)
 		if err == nil {
-			pause = firstDetourPause
+			pauses.Reset()
 			err = p.serve(ctx, conn, fr, via)
-		} else {
-			pause = min(2*pause, lastDetourPause)
 		}
+		pause = pauses.NextBackOff()
 		p.peer.allowDirect()
 		p.t.opts.Logger.Debug("no detour to a peer", "peer", p.to, "via", via, "error", err)
 	}

@@ -11,19 +11,18 @@ import (
 )
 
 // triangle starts the nodes 1 to 3, of which the first two do not reach each other.
-func triangle(t *testing.T, detours bool) (ends []*end, heal func()) {
+func triangle(t *testing.T) (ends []*end, heal func()) {
 	network := simnet.New(time.Millisecond)
 	heal = network.Partition([]string{"n1"}, []string{"n2"})
-	return connectThree(t, network, detours), heal
+	return connectThree(t, network), heal
 }
 
 // connectThree starts the nodes 1 to 3 on the machines n1 to n3.
-func connectThree(t *testing.T, network *simnet.Network, detours bool) (ends []*end) {
+func connectThree(t *testing.T, network *simnet.Network) (ends []*end) {
 	for id := uint64(1); id <= 3; id++ {
 		e := newEnd(id)
 		e.opts.Listen = ":7400"
 		e.opts.Network = network.Host(fmt.Sprint("n", id))
-		e.opts.Detours = func() bool { return detours }
 		e.start(t)
 		for peer := uint64(1); peer <= 3; peer++ {
 			e.SetPeer(peer, fmt.Sprint("n", peer, ":7400"))
@@ -36,7 +35,7 @@ func connectThree(t *testing.T, network *simnet.Network, detours bool) (ends []*
 
 func TestFramesAndSnapshotsTakeADetourUntilTheDirectPathWorks(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
-		ends, heal := triangle(t, true)
+		ends, heal := triangle(t)
 		for i, want := range []uint64{3, 0} {
 			if via := ends[0].Detour(2); via != want {
 				t.Fatalf("the detour is %d, want %d", via, want)
@@ -52,17 +51,9 @@ func TestFramesAndSnapshotsTakeADetourUntilTheDirectPathWorks(t *testing.T) {
 	})
 }
 
-func TestNoDetourIsTriedWhileAPeerMayNotKnowThem(t *testing.T) {
-	replay.Test(t, func(t *testing.T) {
-		if ends, _ := triangle(t, false); ends[0].Send(2, Frame{Kind: Raft}) {
-			t.Error("the peer is connected")
-		}
-	})
-}
-
 func TestANodeForwardsOnlyToPeersThatItReachesDirectly(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
-		ends, _ := triangle(t, true)
+		ends, _ := triangle(t)
 		for _, to := range []uint64{1, 2, 9} {
 			if _, _, err := ends[2].dial(t.Context(), to, 1, roleBulk); err == nil || !strings.Contains(err.Error(), "does not reach") {
 				t.Errorf("a detour through node 1 to node %d: %v", to, err)

@@ -21,7 +21,7 @@ const Version = 1
 const (
 	handshakeTime = 5 * time.Second
 	helloBytes    = 4096
-	flagRecovers  = 2 // older releases take any flag for Hello.Fresh
+	flagRecovers  = 2
 )
 
 // role is the purpose of a connection.
@@ -31,7 +31,7 @@ const (
 	roleBulk role = iota
 	roleUrgent
 	roleStream
-	roleDetour // from feature.RelayedPeers on: see Options.Detours
+	roleDetour // see detour.go
 	roleInquiry
 )
 
@@ -42,8 +42,8 @@ type Hello struct {
 	Address  string // where the sender listens
 	Fresh    bool   // the sender has no data
 	Recovers bool   // only with Fresh: see Options.Recovers
-	// Committed is the sender's commit index of the system group, or 0 from an older release. It is sent as
-	// the frame's group, because the payload cannot grow.
+	// Committed is the sender's commit index of the system group. It is sent as the frame's group,
+	// because the payload cannot grow.
 	Committed uint64
 	role      role
 }
@@ -81,7 +81,7 @@ func decodeHello(b []byte) (Hello, error) {
 		return Hello{}, fmt.Errorf("%w: empty handshake", ErrRefused)
 	}
 	if b[0] != Version {
-		return Hello{}, fmt.Errorf("%w: the peer uses protocol version %d, this node %d: run released versions on both, which are all compatible",
+		return Hello{}, fmt.Errorf("%w: the peer uses protocol version %d, this node %d: run the same release on both",
 			ErrRefused, b[0], Version)
 	}
 	if len(b) < 20 {

@@ -157,7 +157,7 @@ func (p *pipe) run(ctx context.Context) {
 func (p *pipe) awaitDirect(ctx context.Context) (net.Conn, *frameReader) {
 	endDetours := p.beginDetours(ctx)
 	defer endDetours()
-	for wait := backoffMin; ; wait = min(2*wait, backoffMax) {
+	for pauses := task.Doubling(backoffMin, backoffMax); ; {
 		p.awaitAllowed(ctx)
 		conn, fr, err := p.dial(ctx, 0)
 		p.mu.Lock()
@@ -172,7 +172,7 @@ func (p *pipe) awaitDirect(ctx context.Context) (net.Conn, *frameReader) {
 		}
 		p.log(err)
 		select {
-		case <-time.After(wait):
+		case <-time.After(pauses.NextBackOff()):
 		case <-p.redial:
 		case <-ctx.Done():
 			return nil, nil

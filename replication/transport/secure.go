@@ -13,6 +13,14 @@ import (
 var errNoTLS = errors.New("the peer has a secret or a certificate, but this node has none: " +
 	"give all nodes the same peer-secret or Erlang cookie, and a peer-tls-cert to all or none")
 
+// listen opens the peer port. Only one that authenticates its callers may open more widely than its address says.
+func (t *Transport) listen() (net.Listener, error) {
+	if t.opts.TLS != nil || t.opts.Guard.IsRequired() {
+		return t.host.ListenAs(t.opts.Listen)
+	}
+	return t.host.Listen("tcp", t.opts.Listen)
+}
+
 // connectTo opens a connection to an address, and secures it as the options say.
 func (t *Transport) connectTo(ctx context.Context, address string) (net.Conn, error) {
 	dial := func() (net.Conn, error) {

@@ -26,9 +26,6 @@ const (
 	resumeBytes   = 4 << 20
 	resumeTimeout = 2 * time.Minute
 	resumePause   = 500 * time.Millisecond
-	// resumeHangUps is the number of unanswered requests to resume after which the receiver is taken
-	// for an older release.
-	resumeHangUps = 3
 )
 
 var (
@@ -182,8 +179,7 @@ func (w *chunkWriter) persist(send func() error) error {
 
 // resume connects again, and learns how much the receiver has.
 func (w *chunkWriter) resume() (err error) {
-	hangUps := 0
-	for began := time.Now(); time.Since(began) < resumeTimeout && hangUps < resumeHangUps; {
+	for began := time.Now(); time.Since(began) < resumeTimeout; {
 		if !task.Sleep(w.ctx, resumePause) {
 			return w.ctx.Err()
 		}
@@ -200,8 +196,6 @@ func (w *chunkWriter) resume() (err error) {
 			return errUnexpected
 		case errors.Is(err, errReceiver):
 			return err
-		case hungUp(err):
-			hangUps++
 		}
 	}
 	return err

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 )
@@ -34,10 +35,10 @@ const (
 	largePingEvery = 10
 )
 
-// The flags of pings and pongs are sent as the frame's group, which older releases ignore.
+// The flags of pings and pongs are sent as the frame's group.
 const (
 	pingAsksCheck     = 1 << iota // the receiver should send a large ping to each of its peers
-	pongShowsProgress             // the sender also sends pongs while bytes arrive
+	pongShowsProgress             // set in every pong, from feature.FloorRelease on
 	pongAnswersLarge
 )
 
@@ -45,6 +46,11 @@ var (
 	errStuck   = errors.New("small packets reach the peer, but data does not: check the MTU of the network, and its packet loss")
 	errSkipped = errors.New("frames were dropped while the peer was cut off")
 )
+
+// OlderRelease is part of the reason for refusing a peer that is too old.
+const OlderRelease = "runs a release older than " + feature.FloorRelease
+
+var errOlder = fmt.Errorf("%w: the peer %s: stop all nodes, back them up, and upgrade them together", ErrRefused, OlderRelease)
 
 var largePing = Frame{Kind: kindPing, Payload: make([]byte, largePingBytes)}
 
@@ -69,12 +75,13 @@ func (s *stall) lasts() bool { return s != nil && !s.ended.Load() }
 type stuckness struct {
 	stall      atomic.Pointer[stall] // the latest, if any
 	urgentPong atomic.Pointer[time.Time]
+	older      atomic.Bool // the last dial has failed with errOlder
 }
 
 // cut reports whether no frame may pass either way.
 func (s *stuckness) cut() bool {
 	stall := s.stall.Load()
-	return stall != nil && stall.proven.Load() && !stall.replaced.Load()
+	return s.older.Load() || (stall != nil && stall.proven.Load() && !stall.replaced.Load())
 }
 
 // noteConnected follows each new bulk connection.
@@ -84,7 +91,8 @@ func (s *stuckness) noteConnected() {
 	}
 }
 
-// CutOff reports whether no frame passes to or from a peer, because it is Stuck and no detour carries its data.
+// CutOff reports whether no frame passes to or from a peer, because it is too old, or it is Stuck and no detour
+// carries its data.
 func (t *Transport) CutOff(id uint64) bool {
 	p := t.peer(id)
 	return p != nil && p.cut()
@@ -103,10 +111,8 @@ func (t *Transport) Stuck(id uint64) bool {
 // readPongs returns when the connection fails, or its pongs stop.
 func (p *pipe) readPongs(conn net.Conn, fr *frameReader) error {
 	last := time.Now()
-	watched := false // an older release sends no pong while a large frame arrives
 	for wait := silenceMax; ; {
 		flags, err := readPong(conn, fr, last.Add(wait))
-		watched = watched || flags&pongShowsProgress != 0
 		switch {
 		case err == nil && p.role == roleUrgent:
 			last = time.Now()
@@ -115,14 +121,12 @@ func (p *pipe) readPongs(conn net.Conn, fr *frameReader) error {
 		case err == nil:
 			last = time.Now()
 			p.notePong(flags)
-			if watched {
-				wait = stuckAfter
-			}
+			wait = stuckAfter
 		case !errors.Is(err, os.ErrDeadlineExceeded):
 			return err
 		case wait < silenceMax && p.peer.urgent.trips.lossy(): // TCP's next attempt is likelier to pass than a handshake
 			wait = silenceMax
-		case watched && p.role == roleBulk && p.peer.answeredSince(last.Add(stuckAfter-pingEvery)):
+		case p.role == roleBulk && p.peer.answeredSince(last.Add(stuckAfter-pingEvery)):
 			return errStuck
 		case wait < silenceMax: // the whole peer is silent, for example because its process is paused
 			wait = silenceMax
@@ -199,37 +203,56 @@ func (t *Transport) toEachPeer(f Frame) {
 func (p *pipe) dial(ctx context.Context, via uint64) (net.Conn, *frameReader, error) {
 	conn, fr, err := p.t.dial(ctx, p.to, via, p.role)
 	s := p.peer.stall.Load()
-	if p.role != roleBulk || !s.lasts() {
-		return conn, fr, err
-	}
+	stuck := p.role == roleBulk && s.lasts()
 	if err != nil {
-		if via == 0 && !p.peer.answeredSince(time.Now().Add(-silenceMax)) { // the peer is simply down
+		if stuck && via == 0 && !p.peer.answeredSince(time.Now().Add(-silenceMax)) { // the peer is simply down
 			s.ended.Store(true)
 		}
 		return nil, nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
-	if err := passLargePing(conn, fr); err != nil {
-		_ = conn.Close()
-		return nil, nil, fmt.Errorf("%w (%w)", errStuck, err)
+	err = checkRelease(conn, fr)
+	p.peer.older.Store(errors.Is(err, errOlder))
+	if err == nil && stuck {
+		err = passLargePing(conn, fr)
 	}
-	if via == 0 {
+	if err != nil {
+		_ = conn.Close()
+		return nil, nil, err
+	}
+	if stuck && via == 0 {
 		s.ended.Store(true)
 	}
 	return conn, fr, nil
 }
 
-func passLargePing(conn net.Conn, fr *frameReader) error {
-	if err := errors.Join(conn.SetWriteDeadline(time.Now().Add(writeMax)), writeFrame(conn, largePing)); err != nil {
+// checkRelease returns errOlder for a peer that cannot read feature.Floor. Only its pongs show that. Nothing else may
+// be sent to it: this node raises a group to the floor as it registers, which would stop all the older replicas.
+func checkRelease(conn net.Conn, fr *frameReader) error {
+	if err := writePing(conn, Frame{Kind: kindPing}); err != nil {
 		return err
 	}
-	for {
-		flags, err := readPong(conn, fr, time.Now().Add(stuckAfter))
-		if err != nil || flags&pongAnswersLarge != 0 || flags == 0 { // an older release only answers pings
-			return err
-		}
+	flags, err := readPong(conn, fr, time.Now().Add(handshakeTime))
+	if err == nil && flags&pongShowsProgress == 0 {
+		return errOlder
 	}
+	return err
+}
+
+func passLargePing(conn net.Conn, fr *frameReader) error {
+	err := writePing(conn, largePing)
+	for flags := uint64(0); err == nil && flags&pongAnswersLarge == 0; {
+		flags, err = readPong(conn, fr, time.Now().Add(stuckAfter))
+	}
+	if err != nil {
+		return fmt.Errorf("%w (%w)", errStuck, err)
+	}
+	return nil
+}
+
+func writePing(conn net.Conn, ping Frame) error {
+	return errors.Join(conn.SetWriteDeadline(time.Now().Add(writeMax)), writeFrame(conn, ping))
 }
 
 // ponger reads an incoming connection, and tells its sender that bytes arrive.

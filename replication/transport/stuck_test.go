@@ -24,7 +24,7 @@ var (
 func TestAPeerThatGetsOnlySmallPacketsIsCutOffUntilLargeOnesPass(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		network := simnet.New(time.Millisecond)
-		ends := connectThree(t, network, true)
+		ends := connectThree(t, network)
 		lifts := []func(){network.LimitPackets("n2", "n1", 1400), network.LimitPackets("n3", "n1", 1400)}
 		ends[1].Send(1, largeBatch)
 		time.Sleep(7 * time.Second)
@@ -60,7 +60,7 @@ func TestAPeerThatGetsOnlySmallPacketsIsCutOffUntilLargeOnesPass(t *testing.T) {
 func TestDataTakesADetourAroundAWrongMTUAndHeartbeatsContinue(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		network := simnet.New(time.Millisecond)
-		ends := connectThree(t, network, true)
+		ends := connectThree(t, network)
 		network.LimitPackets("n1", "n2", 1400)
 		ends[0].Send(2, largeBatch)
 		for range 20 {
@@ -77,7 +77,7 @@ func TestDataTakesADetourAroundAWrongMTUAndHeartbeatsContinue(t *testing.T) {
 func TestAWrongMTUIsFoundOnAnIdlePath(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		network := simnet.New(time.Millisecond)
-		ends := connectThree(t, network, true)
+		ends := connectThree(t, network)
 		network.LimitPackets("n1", "n2", 8000)
 		time.Sleep(13 * time.Second)
 		if !ends[0].Stuck(2) || ends[0].Stuck(3) {
@@ -89,7 +89,7 @@ func TestAWrongMTUIsFoundOnAnIdlePath(t *testing.T) {
 func TestAFrameThatNeedsLongOnANarrowPathIsNotStuck(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		network := simnet.New(time.Millisecond)
-		ends := connectThree(t, network, false)
+		ends := connectThree(t, network)
 		network.LimitBandwidth("n1", "n2", 128<<10)
 		ends[0].Send(2, Frame{Kind: Batch, Payload: make([]byte, 1<<20)})
 		time.Sleep(10 * time.Second)
@@ -109,7 +109,7 @@ func loseOnAllPaths(network *simnet.Network, share float64) {
 func TestRandomLossIsNotTakenForAWrongMTU(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		network := simnet.New(time.Millisecond)
-		ends := connectThree(t, network, true)
+		ends := connectThree(t, network)
 		loseOnAllPaths(network, 0.2)
 		for range 3000 {
 			for _, to := range []uint64{2, 3} {
@@ -129,7 +129,8 @@ func TestRandomLossIsNotTakenForAWrongMTU(t *testing.T) {
 func TestAWrongMTUIsFoundInSpiteOfRandomLoss(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		network := simnet.New(time.Millisecond)
-		ends := connectThree(t, network, false)
+		ends := connectThree(t, network)
+		network.Partition([]string{"n2"}, []string{"n3"}) // so that there is no detour
 		network.LosePackets("n1", "n2", 0.2, 1)
 		time.Sleep(lossyFor)
 		network.LimitPackets("n1", "n2", 1400)
@@ -147,7 +148,7 @@ func TestAWrongMTUIsFoundInSpiteOfRandomLoss(t *testing.T) {
 func TestANodeThatLosesATenthOfItsPacketsIsLateInMostSeconds(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		network := simnet.New(time.Millisecond)
-		ends := connectThree(t, network, true)
+		ends := connectThree(t, network)
 		for i, peer := range []string{"n2", "n3"} {
 			network.LosePackets("n1", peer, 0.1, uint64(2*i))
 			network.LosePackets(peer, "n1", 0.1, uint64(2*i+1))

@@ -58,9 +58,6 @@ type Options struct {
 	Inquired func(ctx context.Context, question []byte) []byte
 	// PeerAddr overrides a peer's address unless it returns "". May be nil.
 	PeerAddr func(peer uint64) string
-	// Detours reports whether all peers can forward connections. A peer that cannot be dialled is then
-	// reached through another. Nil means never.
-	Detours func() bool
 	// ConnectionsMax limits the concurrent incoming connections; a further one displaces another, or is
 	// closed. The default is 1024.
 	ConnectionsMax int
@@ -114,7 +111,7 @@ func Start(o Options) (*Transport, error) {
 	if o.Listen == "" {
 		return t, nil
 	}
-	l, err := t.host.Listen("tcp", o.Listen)
+	l, err := t.listen()
 	if err != nil {
 		t.cancel()
 		return nil, fmt.Errorf("listen for peers: %w", err)

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -248,6 +249,14 @@ func (a *Access) StillReads(queue string) string {
 		return ""
 	}
 	return a.refusal(g.check(Read, queue), Read, Queue, queue)
+}
+
+// UserID is Registry.UserID for the user at its login. a may be nil.
+func (a *Access) UserID() []byte {
+	if a == nil {
+		return nil
+	}
+	return binary.AppendUvarint(nil, a.id)
 }
 
 // Tagged reports whether the user has a tag.

@@ -162,8 +162,8 @@ func TestPatternsAreBoundedAndLinear(t *testing.T) {
 
 func TestPatternsLookAroundAsInPCRE(t *testing.T) {
 	const pattern = `^(?!amq\.).*`
-	if err := CheckPattern(pattern); err != nil || PatternLevel(pattern) < 2 {
-		t.Errorf("%v, level %d", err, PatternLevel(pattern))
+	if err := CheckPattern(pattern); err != nil {
+		t.Error(err)
 	}
 	a := enter(t, registry(1, func(p *core.PermissionInfo) { p.Read = pattern }))
 	if a.May(Read, Queue, "orders") != "" || a.May(Read, Queue, "amq.gen-1") == "" {

@@ -34,6 +34,7 @@ type User struct {
 	Algorithm    string // hash algorithm; "" means AlgorithmSHA256
 	Tags         []string
 	LoopbackOnly bool
+	Revised      uint64 // see core.UserInfo
 }
 
 // MayComeFrom reports whether the user may log in from an address.
@@ -56,17 +57,6 @@ func (s Static) User(name string) (User, bool) {
 	return u, ok
 }
 
-// DefaultUsers returns a set with one administrator. A user named guest is LoopbackOnly, because
-// that password is well known.
-func DefaultUsers(name, password string) Static {
-	return Static{name: {
-		Name:         name,
-		PasswordHash: HashPassword(password),
-		Tags:         []string{"administrator"},
-		LoopbackOnly: name == "guest",
-	}}
-}
-
 // Refusal is the error of a login that failed.
 type Refusal struct {
 	Reason string // for the log only; names the user
@@ -75,18 +65,15 @@ type Refusal struct {
 // Error returns a generic text that is safe to show to the client.
 func (r *Refusal) Error() string { return "login was refused" }
 
-// Text returns RabbitMQ's error text for the client, which used the given SASL mechanism.
-func (r *Refusal) Text(mechanism string) string {
-	return fmt.Sprintf("Login was refused using authentication mechanism %s. For details see the broker logfile.", mechanism)
-}
-
 func refuse(format string, args ...any) error { return &Refusal{Reason: fmt.Sprintf(format, args...)} }
 
 // Options are what an Authenticator needs.
 type Options struct {
 	Users Users
-	Now   func() time.Time // defaults to time.Now
-	Limit Limit
+	// Former returns the hash of a password that a user may still give after its change, or "". It may be nil.
+	Former func(User) (hash, algorithm string)
+	Now    func() time.Time // defaults to time.Now
+	Limit  Limit
 	// Iterations is the PBKDF2 cost of the dummy hash that a refused login computes if the user has no
 	// PBKDF2 hash, so that all refusals take equally long. 0 means the cost that HashSlowly uses.
 	Iterations int
@@ -95,6 +82,7 @@ type Options struct {
 // Authenticator verifies the logins of local users.
 type Authenticator struct {
 	users    Users
+	former   func(User) (hash, algorithm string)
 	limiter  *limiter
 	verifier *verifier
 }
@@ -105,7 +93,12 @@ func New(o Options) *Authenticator {
 		o.Now = time.Now
 	}
 	o.Iterations = cmp.Or(o.Iterations, iterations)
-	return &Authenticator{users: o.Users, limiter: newLimiter(o.Limit.withDefaults(), o.Now), verifier: newVerifier(o.Iterations)}
+	if o.Former == nil {
+		o.Former = func(User) (_, _ string) { return "", "" }
+	}
+	return &Authenticator{
+		users: o.Users, former: o.Former, limiter: newLimiter(o.Limit.withDefaults(), o.Now), verifier: newVerifier(o.Iterations),
+	}
 }
 
 // Authenticate logs a user in by password. peer is the client's own address (from the PROXY header
@@ -122,7 +115,7 @@ func (a *Authenticator) Authenticate(user, password string, peer net.Addr) (*Ide
 	}
 	var begun attempt
 	// an unknown user's empty hash never matches
-	matches, ok := a.verifier.matches(fair.SourceOfIP(from), u.PasswordHash, u.Algorithm, password, func(matched bool) (ok bool) {
+	matches, ok := a.matchesEither(fair.SourceOfIP(from), u, password, func(matched bool) (ok bool) {
 		if matched && byUser && password != "" {
 			begun, ok = a.limiter.beginFree(from, user)
 		} else {
@@ -142,6 +135,26 @@ func (a *Authenticator) Authenticate(user, password string, peer net.Addr) (*Ide
 	}
 	begun.succeeded()
 	return &Identity{User: u.Name, Tags: u.Tags}, nil
+}
+
+// matchesEither is verifier.matches for a user's password and its former one. Both cost one attempt together.
+func (a *Authenticator) matchesEither(from fair.Source, u User, password string, pay func(matched bool) bool) (ok, paid bool) {
+	v := a.verifier
+	hash, algorithm := a.former(u)
+	if hash == "" {
+		return v.matches(from, u.PasswordHash, u.Algorithm, password, pay)
+	}
+	key := cacheKey(v.secret, algorithm+hash, password)
+	if v.knows(key) { // otherwise each such login would take a slow hash for the new password
+		return v.matches(from, hash, algorithm, password, pay)
+	}
+	if ok, paid = v.matches(from, u.PasswordHash, u.Algorithm, password, pay); ok || !paid {
+		return ok, paid
+	}
+	if ok, _ = v.matches(from, hash, algorithm, password, func(bool) bool { return true }); ok {
+		v.remember(key)
+	}
+	return ok, true
 }
 
 func tooMany(user string, from netip.Addr) error {

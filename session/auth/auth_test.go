@@ -114,19 +114,6 @@ func TestGuestLogsInFromLoopbackPeersOnly(t *testing.T) {
 	}
 }
 
-func TestDefaultUserIsLoopbackOnlyIfGuest(t *testing.T) {
-	for name, want := range map[string]bool{"guest": true, "boss": false} {
-		u, ok := auth.DefaultUsers(name, "pw").User(name)
-		if !ok || u.LoopbackOnly != want || !reflect.DeepEqual(u.Tags, []string{"administrator"}) {
-			t.Errorf("%s: %+v, %v", name, u, ok)
-		}
-		if _, err := auth.New(auth.Options{Iterations: 1, Users: auth.DefaultUsers(name, "pw")}).Authenticate(name,
-			"pw", tcp("::1")); err != nil {
-			t.Errorf("%s: %v", name, err)
-		}
-	}
-}
-
 func TestARefusalTellsTheClientNothing(t *testing.T) {
 	limit := auth.Limit{Burst: 6, Every: time.Hour}
 	a := auth.New(auth.Options{Iterations: 1, Users: users(), Limit: limit})
@@ -144,9 +131,8 @@ func TestARefusalTellsTheClientNothing(t *testing.T) {
 		_, err := a.Authenticate(c.user, c.password, tcp(c.peer))
 		reasons = append(reasons, refused(t, err))
 		r := err.(*auth.Refusal)
-		if got := r.Text("PLAIN"); r.Error() != "login was refused" ||
-			got != "Login was refused using authentication mechanism PLAIN. For details see the broker logfile." {
-			t.Errorf("%s: %q, %q", r.Reason, r.Error(), got)
+		if r.Error() != "login was refused" {
+			t.Errorf("%s: %q", r.Reason, r.Error())
 		}
 	}
 	if last := reasons[len(reasons)-1]; !strings.Contains(last, "too many failed attempts") {

@@ -1,7 +1,6 @@
 package auth
 
 import (
-	"cmp"
 	"maps"
 	"regexp"
 	"strings"
@@ -68,5 +67,8 @@ func (a *Access) StillPublishes(exchange, key string) string {
 		clientID: a.clientID,
 		isTopic:  func(string) bool { return true },
 	}
-	return cmp.Or(own.May(Write, Exchange, exchange), own.MayTopic(Write, exchange, key))
+	if refusal := own.May(Write, Exchange, exchange); refusal != "" {
+		return refusal
+	}
+	return own.MayTopic(Write, exchange, key)
 }

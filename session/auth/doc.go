@@ -20,5 +20,5 @@
 // belongs to one goroutine, unless a method says otherwise. For a user with an Authorizer,
 // EnterWith and the checks on that goroutine may block; the methods for any goroutine never do.
 //
-// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
+// Not a supported API: the exported names exist for Understudy's own use, and may change.
 package auth

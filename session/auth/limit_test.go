@@ -113,7 +113,7 @@ func TestAKnownPairIsLimitedToo(t *testing.T) {
 
 func TestRemoteAttemptsOnALoopbackUserDoNotCountAgainstIt(t *testing.T) {
 	b := newBench(t, Limit{Burst: 3, Every: time.Hour})
-	b.users = DefaultUsers("guest", "guest")
+	b.users = Static{"guest": {Name: "guest", PasswordHash: HashPassword("guest"), LoopbackOnly: true}}
 	for i := range 100 {
 		b.try("guest", "guest", fmt.Sprint("192.0.2.", i))
 	}

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"encoding/binary"
 	"fmt"
 	"iter"
 	"regexp"
@@ -27,15 +28,6 @@ func CheckPattern(text string) error {
 		return fmt.Errorf("pattern %.100q: %w", text, err)
 	}
 	return nil
-}
-
-// PatternLevel returns the feature level that group 0 needs to store a permission pattern.
-func PatternLevel(text string) uint64 {
-	p, err := pattern.CompileBounded(text)
-	if err != nil {
-		return 0
-	}
-	return p.Level()
 }
 
 // Registry is the users and permissions of the cluster as this node knows them: an immutable
@@ -113,6 +105,14 @@ func (r *Registry) Users() iter.Seq[User] {
 // Count returns the number of users.
 func (r *Registry) Count() int { return len(r.current.Load().users) }
 
+// UserID returns a value that tells a user from earlier and later ones of that name, or nil if there is no such user.
+func (r *Registry) UserID(user string) []byte {
+	if p := r.current.Load().users[user]; p != nil {
+		return binary.AppendUvarint(nil, p.id)
+	}
+	return nil
+}
+
 // Limits returns a user's limits. An unknown user has none.
 func (r *Registry) Limits(user string) Limits {
 	if p := r.current.Load().users[user]; p != nil {
@@ -142,6 +142,7 @@ func (r *Registry) Update(version uint64, users []core.UserInfo, permissions []c
 				Algorithm:    u.Algorithm,
 				Tags:         u.Tags,
 				LoopbackOnly: slices.Contains(r.loopback, u.Name),
+				Revised:      u.Revised,
 			},
 			id:     u.Created,
 			limits: Limits{u.MaxConnections, u.MaxChannels},

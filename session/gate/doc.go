@@ -23,7 +23,7 @@
 // vhost is in mode sync unless a policy or the cluster's mode, which the standby has, says otherwise.
 //
 // A node without a replica takes the state, the policies and each entry's index from its feed
-// (FedGroup), and holds everything while it does not have them. Its readers of streams are stopped
+// (Group.Feed), and holds everything while it does not have them. Its readers of streams are stopped
 // by the gate of the replica that they read (Marked).
 //
 // Guarantees: a channel's effects keep their order, and reach only the connection that they were
@@ -37,5 +37,5 @@
 // Concurrency: safe from any goroutine, but calls of Dispatch and Kept for one group must not
 // overlap.
 //
-// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
+// Not a supported API: the exported names exist for Understudy's own use, and may change.
 package gate

@@ -2,25 +2,9 @@ package gate
 
 import "github.com/understudy-mq/understudy/core"
 
-// FedGroup is an optional interface of a Group whose effects may come from other nodes' replicas.
-type FedGroup interface {
-	// Feed reports whether the group's effects currently come from another node's replica. If so, it
-	// returns the last entry whose effects have arrived, and a summary of the policies and replication
-	// state at that entry, or nil. It may be called within View. When anything but the index changes,
-	// the gate must be notified, by Effects.Linked or Refresh.
-	Feed() (fed bool, index uint64, summary *core.Summary)
-}
-
-func (g *group) feed() (fed bool, index uint64, summary *core.Summary) {
-	if g.source == nil {
-		return false, 0, nil
-	}
-	return g.source.Feed()
-}
-
 // index returns the last entry whose effects this node has.
 func (g *group) index() uint64 {
-	if fed, index, _ := g.feed(); fed {
+	if fed, index, _ := g.g.Feed(); fed {
 		return index
 	}
 	index, _ := g.g.Applied()
@@ -32,7 +16,7 @@ func (g *group) index() uint64 {
 func (g *group) read() {
 	g.g.View(func(m *core.Machine) { // the state machine is not replaced meanwhile
 		var s *core.Summary
-		g.fed, _, s = g.feed()
+		g.fed, _, s = g.g.Feed()
 		switch g.unknown = g.fed && s == nil; {
 		case g.unknown:
 			g.confirms = nil
@@ -48,7 +32,7 @@ func (g *group) read() {
 
 // sessionVhost returns the vhost of an effect's session. g.mu is held.
 func (g *group) sessionVhost(e *core.Effect) (name string) {
-	if fed, _, _ := g.feed(); fed {
+	if fed, _, _ := g.g.Feed(); fed {
 		return g.gate.o.VhostOf(g.id, e)
 	}
 	g.g.View(func(m *core.Machine) { name = m.SessionVhost(e.Session) })

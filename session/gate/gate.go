@@ -16,6 +16,11 @@ import (
 type Group interface {
 	Applied() (index, term uint64)
 	View(f func(*core.Machine))
+	// Feed reports whether the group's effects currently come from another node's replica. If so, it
+	// returns the last entry whose effects have arrived, and a summary of the policies and replication
+	// state at that entry, or nil. It may be called within View. When anything but the index changes,
+	// the gate must be notified, by Effects.Linked or Refresh.
+	Feed() (fed bool, index uint64, summary *core.Summary)
 }
 
 // Options configure a Gate.
@@ -66,8 +71,6 @@ type group struct {
 	id   uint64
 	g    Group
 	on   atomic.Bool // a vhost has a policy, so effects may have to wait
-
-	source FedGroup // g if it implements FedGroup, otherwise nil
 
 	// strict is set while any vhost of the group replicates synchronously. The gate then tracks which
 	// stream messages the standby has.
@@ -154,7 +157,6 @@ func (x *Gate) newGroup(id uint64, state Group) *group {
 		gate: x, id: id, g: state,
 		vhosts: map[uint64]string{}, owners: map[uint64]string{}, held: map[uint64]*heldEffects{},
 	}
-	g.source, _ = state.(FedGroup)
 	g.refresh()
 	return g
 }

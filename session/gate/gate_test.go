@@ -17,8 +17,10 @@ import (
 // machine is an in-memory gate.Group.
 type machine struct{ *coretest.Driver }
 
-func (m machine) Applied() (index, term uint64) { return m.Index, 1 }
-func (m machine) View(f func(*core.Machine))    { f(m.Machine) }
+func (m machine) Applied() (index, term uint64)     { return m.Index, 1 }
+func (machine) Feed() (bool, uint64, *core.Summary) { return false, 0, nil }
+
+func (m machine) View(f func(*core.Machine)) { f(m.Machine) }
 
 const (
 	dataGroup = 1

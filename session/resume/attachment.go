@@ -15,6 +15,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/internal/longlock"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // attachment is one connection that the session is, or was, attached to.
@@ -47,7 +48,7 @@ const (
 // connect tries the addresses in turn until it attaches to the session, ctx ends or an error is
 // fatal.
 func (s *Session) connect(ctx context.Context) (*attachment, error) {
-	pause := pauseMin
+	pauses := task.Doubling(pauseMin, pauseMax)
 	for {
 		var last error
 		for _, url := range s.addresses() {
@@ -63,12 +64,12 @@ func (s *Session) connect(ctx context.Context) (*attachment, error) {
 			}
 			last = err
 		}
+		pause := pauses.NextBackOff()
 		select {
 		case <-time.After(pause + rand.N(pause)):
 		case <-ctx.Done():
 			return nil, fmt.Errorf("%w (last attempt: %w)", ctx.Err(), last)
 		}
-		pause = min(2*pause, pauseMax)
 	}
 }
 

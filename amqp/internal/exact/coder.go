@@ -1,6 +1,9 @@
 package exact
 
-import "encoding/binary"
+import (
+	"bytes"
+	"encoding/binary"
+)
 
 // Coder walks the fields of a record in one order for both directions. The zero value encodes.
 type Coder struct {
@@ -96,5 +99,17 @@ func List[T any](c *Coder, list *[]T, code func(*T)) {
 			*list = append(*list, zero)
 		}
 		code(&(*list)[i])
+	}
+}
+
+// Tail codes a record's last fields, which are left out if they are all zero.
+func (c *Coder) Tail(code func()) {
+	start := len(c.Buf)
+	if c.Decoding && start == 0 {
+		return
+	}
+	code()
+	if !c.Decoding && len(bytes.TrimLeft(c.Buf[start:], "\x00")) == 0 {
+		c.Buf = c.Buf[:start]
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
-	"github.com/understudy-mq/understudy/cmd/golden"
+	"github.com/understudy-mq/understudy/internal/testing/golden"
 )
 
 // samples has every kind of frame. Each field has its own value, and each flag is set alone, so that swapping two
@@ -32,21 +32,21 @@ var samples = []Frame{
 	&Notice{Of: KindUnprotected, Reason: "unprotected"},
 	&Notice{Of: KindRetry, Reason: "retry"},
 	&Notice{Of: KindLost, Reason: "lost"},
-	&Hello{HelloV2: HelloV2{Version: 2, Seed: "seed", Name: "name", End: 7, Applied: 6, Sent: 5, Doubtful: 4, RedoEnd: 3, Gone: true}},
+	&Hello{Version: 2, Seed: "seed", Name: "name", End: 7, Applied: 6, Sent: 5, Doubtful: 4, RedoEnd: 3, Gone: true},
 	&Notice{Of: KindDiscarded, Reason: "discarded"},
-	&Hello{HelloV2: HelloV2{Unwritten: true}},
-	&Hello{HelloV2: HelloV2{Anonymous: true}},
-	&Hello{HelloV2: HelloV2{Incomplete: true}},
-	&Resumed{ResumedV2: ResumedV2{Name: "name", Ticket: "ticket", Leased: true}},
-	&Resumed{ResumedV2: ResumedV2{Redoes: true}},
-	&Resumed{ResumedV2: ResumedV2{Released: true}},
-	&Receipt{ReceiptV2: ReceiptV2{Written: 2, Credit: 300, Deliveries: 4, Final: true}},
-	&Receipt{ReceiptV2: ReceiptV2{Release: true}},
-	&Receipt{ReceiptV2: ReceiptV2{Clean: true}},
+	&Hello{Unwritten: true},
+	&Hello{Anonymous: true},
+	&Hello{Incomplete: true},
+	&Resumed{Name: "name", Ticket: "ticket", Leased: true},
+	&Resumed{Redoes: true},
+	&Resumed{Released: true},
+	&Receipt{Written: 2, Credit: 300, Deliveries: 4, Final: true},
+	&Receipt{Release: true},
+	&Receipt{Clean: true},
 	&Requests{Channel: 1, Unanswered: 300, Closed: 2},
 	&Note{Channel: 2, Source: "consumer", NoAck: true, FirstTag: 3, Numbers: []uint64{300, 4}},
 	&Note{Get: true},
-	&Resumed{ResumedV2: ResumedV2{Process: "process"}},
+	&Resumed{Process: "process"},
 	&Pace{Seconds: 300},
 	&Move{Address: "a:5672"},
 	&Tunnel{Version: 1, Container: "container", Properties: []byte{2}, ChannelMax: 3, Sole: true, Part: "part", Expiry: 4, Parent: 5},
@@ -80,6 +80,9 @@ var samples = []Frame{
 	},
 	&Answer{Queue: Queue{Durable: true, AutoDelete: true}},
 	&Answer{Queue: Queue{Durable: true, Exclusive: true}},
+	&Resumed{Pass: "pass"},
+	&Reach{Client: 300, Reached: ",site"},
+	&Reach{Pass: "pass"},
 }
 
 // Sidecars and nodes of different releases exchange these frames.

@@ -241,13 +241,14 @@ func (x *Discharge) code(c *Coder) {
 // Duplicates is the rest of a tunnel's content header. A publish of a part with an ID that the part has stored has no
 // effect, unless it is the First.
 type Duplicates struct {
-	ID    []byte
-	First bool
+	ID         []byte
+	First      bool
+	Presettled bool // as in entry.Publish
 }
 
 // Code encodes or decodes x.
 func (x *Duplicates) Code(c *Coder) {
-	c.Flags(&x.First)
+	c.Flags(&x.First, &x.Presettled)
 	c.Bytes(&x.ID)
 }
 

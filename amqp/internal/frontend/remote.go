@@ -14,10 +14,19 @@ type Remote interface {
 	// Sent says that the front end has handled so many more bytes of the records in its events, and how many bytes
 	// now wait for the client's windows. It reports whether those stall the deliveries, until a later call.
 	Sent(handled, waiting int) (stalled bool)
-	// Reserve precedes each piece of a large message, and waits until the sidecar has room for size bytes.
-	Reserve(size uint64)
+	// Piece replaces Fragment. It can wait until the sidecar has room for the message.
+	Piece(channel uint16, p Piece)
+	// TakesPieces reports whether a channel's next piece may be smaller than session.PieceBytes.
+	TakesPieces(channel uint16) bool
 	// Recheck makes a channel's reader ask its node again whether it is at the end of its stream.
 	Recheck(channel uint16)
 	// Fetches reports whether a channel's reader does not know that yet.
 	Fetches(channel uint16) bool
+}
+
+// Piece is a part of the body of a large message, other than the last.
+type Piece struct {
+	Lead, Data []byte // Lead is the header of the body's first section, if that is a data section
+	Before     uint64 // the bytes of the earlier pieces
+	Rest       uint64 // an upper bound of the bytes from this piece on
 }

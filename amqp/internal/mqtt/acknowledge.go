@@ -114,6 +114,9 @@ func (s *sender) track(id uint16, d delivery) {
 		s.inFlight = map[uint16]delivery{}
 	}
 	s.inFlight[id] = d
+	if at := s.unsent.latest(id); at >= 0 {
+		s.unsent.writing = s.unsent.writing[:at]
+	}
 }
 
 // answerHandshake sends the PUBREL or PUBCOMP for the reply to an entry.Handshake.

@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -23,10 +24,18 @@ const (
 
 // unsent has the deliveries that the sender has not begun. connection.mu guards it.
 type unsent struct {
-	earlier []uint64 // tags from earlier connections, sorted
-	from    uint64   // all tags from this one on
-	records bool     // the group has feature.RecordedAttempts
-	final   bool     // the connection has reported the tags, and must not send these deliveries
+	earlier []uint64    // tags from earlier connections, sorted
+	from    uint64      // all tags from this one on
+	writing []unwritten // in the order of their encoding
+	records bool        // the connection has inherited the earlier reports
+	final   bool        // the connection has reported the tags, and must not send these deliveries
+}
+
+// unwritten is a delivery that the sender has begun, and that no repeat would replace: one at QoS 0, or whose QoS is
+// not known yet. It counts as unsent until the socket has taken end bytes of the next write.
+type unwritten struct {
+	tag uint64
+	end int
 }
 
 // take records that the sender begins a delivery. New deliveries come in the order of their tags.
@@ -35,7 +44,45 @@ func (u *unsent) take(e *session.Event) {
 		u.from = max(u.from, e.Tag+1)
 	} else if at, ok := slices.BinarySearch(u.earlier, e.Tag); ok {
 		u.earlier = slices.Delete(u.earlier, at, at+1)
+	} else {
+		return // an earlier connection may have sent it
 	}
+	u.writing = append(u.writing, unwritten{e.Tag, math.MaxInt})
+}
+
+// latest returns the position in writing of the delivery that the sender is encoding, or -1 if that is a repeat.
+func (u *unsent) latest(id uint16) int {
+	if last := len(u.writing) - 1; last >= 0 && packetID(u.writing[last].tag) == id {
+		return last
+	}
+	return -1
+}
+
+// awaitWrite records that a delivery ends with the bytes that are encoded now.
+func (s *sender) awaitWrite(tag uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if at := s.unsent.latest(packetID(tag)); at >= 0 {
+		s.unsent.writing[at].end = len(s.buf)
+	}
+}
+
+// Write writes to the socket, and records which deliveries it has taken whole.
+func (s *sender) Write(b []byte) (n int, err error) {
+	n, err = s.Conn.Write(b)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.unsent.writing = slices.DeleteFunc(s.unsent.writing, func(d unwritten) bool { return d.end <= n })
+	return n, err
+}
+
+// keepUnwritten prevents the settlement of the deliveries that a failed write has left out.
+func (s *sender) keepUnwritten() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.unawaited = slices.DeleteFunc(s.unawaited, func(tag uint64) bool {
+		return slices.ContainsFunc(s.unsent.writing, func(d unwritten) bool { return d.tag == tag })
+	})
 }
 
 // inherit continues from the reports of earlier connections. After a takeover it first waits for the
@@ -46,7 +93,7 @@ func (r *receiver) inherit(state *core.SubscriberState) *core.SubscriberState {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.unsent = unsent{earlier: slices.Clone(state.Unsent), from: state.NextTag, records: state.NextTag != 0}
+	r.unsent = unsent{earlier: slices.Clone(state.Unsent), from: state.NextTag, records: true}
 	return state
 }
 
@@ -54,11 +101,24 @@ func (r *receiver) inherit(state *core.SubscriberState) *core.SubscriberState {
 // calls do nothing.
 func (r *receiver) endDeliveries() {
 	r.mu.Lock()
-	report := &entry.SubscriberSent{Begun: r.takeUnrecorded(), Unsent: r.unsent.earlier, UnsentFrom: r.unsent.from}
-	due := r.unsent.records && !r.unsent.final
+	due, writes := r.unsent.records && !r.unsent.final, len(r.unsent.writing) > 0
 	r.unsent.final = true
 	r.mu.Unlock()
-	if due && (r.session.Grant().Expiry > 0 || len(report.Begun) > 0) {
+	if !due {
+		return
+	}
+	r.session.FinishBestEffort()
+	persistent := r.session.Grant().Expiry > 0
+	if writes && persistent { // or the next connection would repeat those that this write completes
+		r.FinishWriting(r.session.ReturnsUnsent())
+	}
+	r.mu.Lock()
+	report := &entry.SubscriberSent{Begun: r.takeUnrecorded(), Unsent: r.unsent.earlier, UnsentFrom: r.unsent.from}
+	for _, d := range r.unsent.writing {
+		report.Unsent = append(report.Unsent, d.tag)
+	}
+	r.mu.Unlock()
+	if persistent || len(report.Begun) > 0 {
 		r.session.ReportSent(report)
 	}
 }

@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
-	"maps"
 	"math"
-	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -18,8 +16,6 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
-	"github.com/understudy-mq/understudy/internal/feature"
-	"github.com/understudy-mq/understudy/internal/topic"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -61,7 +57,10 @@ func (r *receiver) connect(in *wire.Reader) *wire.Error {
 		r.clientID = endpoint.RandomName()
 	}
 	r.Outbox().Notify(r.terms)
-	if err := cmp.Or(in.End(), r.checkConnect(&c)); err != nil {
+	if err := in.End(); err != nil {
+		return err
+	}
+	if err := r.checkConnect(&c); err != nil {
 		return err
 	}
 	vhost, user, err := r.login(&c)
@@ -73,7 +72,9 @@ func (r *receiver) connect(in *wire.Reader) *wire.Error {
 	}
 	// After a timeout the will stays, because it may have replaced the previous connection's.
 	if err = r.resume(&c); err != nil && err.Reason == wire.NotAuthorized {
-		r.commands.Do(&entry.SubscriberUpdate{CancelWill: true})
+		// With the refused CONNECT's expiry of 0, the session would end and take its messages along.
+		keeps := r.session.Grant().Expiry == 0
+		r.commands.Do(&entry.SubscriberUpdate{CancelWill: true, SetExpiry: keeps, Expiry: r.cappedExpiry(math.MaxUint32)})
 	}
 	return err
 }
@@ -152,11 +153,7 @@ func (r *receiver) attach(c *wire.ConnectPacket, vhost, user string) *wire.Error
 	if c.HasWill {
 		x.Will = (&encoder{publisher: r.willPublisher()}).record(r.opts.MQTT.Exchange, &c.Will, true)
 		x.WillDelay = c.Will.Properties.Number(wire.WillDelay, 0)
-		x.WillRetain = c.Will.Retain
-	}
-	needs := feature.Subscribers
-	if len(c.Will.Topic) > topic.KeyBytesMax {
-		needs = feature.ExactTopics
+		x.WillRetain = c.Will.Retain && !r.opts.MQTT.IgnoreRetain
 	}
 	v := versions[r.version]
 	keepAlive := time.Duration(c.KeepAlive) * time.Second
@@ -165,7 +162,6 @@ func (r *receiver) attach(c *wire.ConnectPacket, vhost, user string) *wire.Error
 			Vhost:      vhost,
 			User:       user,
 			ClientID:   r.clientID,
-			Level:      needs.Level(),
 			Protocol:   v.protocol,
 			Subscriber: x,
 		},
@@ -201,18 +197,12 @@ func (r *receiver) resume(c *wire.ConnectPacket) *wire.Error {
 	}
 	state = r.inherit(state)
 	deleted := len(state.Broken) > 0 // an operator who deletes a queue also discards its unacknowledged messages
-	revoked, err := r.revoked(state)
-	if err != nil {
+	if err := r.checkState(state); err != nil {
 		return err
 	}
 	r.Outbox().Notify(accepted{r.session, state, r.connackProperties(c)})
 	if len(state.Begun) > 0 && !deleted {
 		r.commands.Do(&entry.Handshake{Ref: entry.Ref{Channel: entry.ChannelReliable}, Step: entry.OrphansRequested})
-	}
-	for _, name := range slices.Sorted(maps.Keys(revoked)) {
-		r.remove(request{}, name)
-		queue := queueName(name, "")
-		state.Consumers = slices.DeleteFunc(state.Consumers, func(x entry.Subscription) bool { return x.Shared && x.Queue == queue })
 	}
 	for _, x := range state.Consumers {
 		ref := entry.Ref{Channel: x.DeliveryChannel()}
@@ -223,9 +213,7 @@ func (r *receiver) resume(c *wire.ConnectPacket) *wire.Error {
 		r.noteNoLocal(&x)
 	}
 	for _, x := range state.Broken {
-		if !revoked[x.Name] {
-			r.add(request{subscription: x}, entry.RetainedNever)
-		}
+		r.add(request{subscription: x}, entry.RetainedNever)
 	}
 	return nil
 }
@@ -240,33 +228,34 @@ func (r *receiver) awaitState(limit time.Duration) *core.SubscriberState {
 	}
 }
 
-// revoked returns the names of the subscriptions that the user may no longer have. It refuses a
-// session whose queues the user may not read. A subscription whose entry.OptionNarrow changes is
-// moved to state.Broken, so that it is stored again.
-func (r *receiver) revoked(state *core.SubscriberState) (map[string]bool, *wire.Error) {
+// checkState refuses a session that has messages which the user may not read. It removes no subscription, because
+// the permission may return. A subscription whose entry.OptionNarrow changes is moved to state.Broken, so that it
+// is stored again, and only those need more than read permission.
+func (r *receiver) checkState(state *core.SubscriberState) *wire.Error {
 	for _, x := range state.Consumers {
 		if err := r.session.CheckConsumer(x.Queue); err != nil {
-			return nil, errorOf(err)
+			return errorOf(err)
 		}
 	}
-	names := map[string]bool{}
-	all, intact := slices.Concat(state.Subscriptions, state.Broken), len(state.Subscriptions)
-	state.Subscriptions, state.Broken = nil, nil
-	for i, x := range all {
-		switch err := r.session.CheckSubscription(&x); {
-		case err == nil:
-		case err.Code == core.CodeAccessRefused:
-			names[x.Name] = true
-		default:
-			return nil, errorOf(err)
+	var intact []entry.Subscription
+	for _, x := range state.Subscriptions {
+		options := x.Options
+		if err := r.session.CheckResume(&x); err != nil {
+			return errorOf(err)
 		}
-		if i < intact && x.Options == all[i].Options {
-			state.Subscriptions = append(state.Subscriptions, x)
+		if x.Options == options {
+			intact = append(intact, x)
 		} else {
 			state.Broken = append(state.Broken, x)
 		}
 	}
-	return names, nil
+	state.Subscriptions = intact
+	for i := range state.Broken {
+		if err := r.session.CheckSubscription(&state.Broken[i]); err != nil {
+			return errorOf(err)
+		}
+	}
+	return nil
 }
 
 // connackProperties returns the properties of the CONNACK, the most important one first.

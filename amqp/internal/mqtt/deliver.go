@@ -76,7 +76,7 @@ func (s *sender) deliver(e *session.Event, waited bool) {
 		if !s.Ending() { // an ended session has released its messages
 			s.traced.Logger(s.Log(), e).Error("cannot read a message", "number", e.Number, "error", err)
 		}
-		s.reports.ReadFailed(s.session, err)
+		endpoint.ReadFailed(s.session, err)
 		s.close(wire.Errorf(wire.Unspecified, "cannot read message %d: see the node's log", e.Number))
 		return
 	}
@@ -95,17 +95,20 @@ func (s *sender) deliver(e *session.Event, waited bool) {
 	wanted = wanted && !stale && !mayDouble && o.Size(s.version, int(o.record.BodySize)) <= s.packetBytes
 	switch {
 	case e.NoAck:
-		s.reports.Add(e)
 	case !wanted && o.QoS == 2 && mayHaveID:
 		s.release(e.Tag)
 	case !wanted || o.QoS == 0:
 		s.unawaited = append(s.unawaited, e.Tag)
+		defer s.awaitWrite(e.Tag)
 	default:
 		s.awaitAcknowledgement(e.Tag, o)
 	}
 	if wanted {
 		s.traced.Add(e, &o.record)
 		s.appendPublish(o)
+	}
+	if e.NoAck {
+		s.reports.Add(e, len(s.buf))
 	}
 }
 
@@ -210,11 +213,9 @@ func (s *sender) applySubscriptions(e *session.Event, o *outgoing, retained bool
 		asPublished = asPublished || x.Options&optionRetainAsPublished != 0
 		o.identify(x)
 	}
-	subscribed := len(o.matched) > 0
-	if !subscribed { // a subscription with a new QoS has left the message in its former queue
+	if len(o.matched) == 0 { // a subscription with a new QoS has left the message in its former queue
 		for _, x := range s.subscriptions.matchTopic(nil, string(o.Topic)) {
 			if !x.Shared && (!retained || topic.Shorten(x.Name) == retainedFor(e)) {
-				subscribed = true
 				o.identify(x)
 			}
 		}
@@ -228,7 +229,7 @@ func (s *sender) applySubscriptions(e *session.Event, o *outgoing, retained bool
 	}
 	o.QoS = min(o.QoS, granted)
 	o.Retain = retained || (o.Retain && asPublished)
-	return subscribed || o.Topic[0] != '$'
+	return true
 }
 
 // identify adds a subscription's identifier, if it has one.
@@ -251,7 +252,7 @@ func (s *sender) match(queue, retained string, o *outgoing) (permitted bool) {
 	}
 	o.matched = slices.DeleteFunc(s.subscriptions.matchTopic(o.matched[:0], name), unrelated)
 	byTopic := len(o.matched) > 0
-	if !byTopic && (o.original == nil || !s.session.ExactTopics()) { // the message may have been routed by its key
+	if !byTopic && o.original == nil { // the message may have been routed by its key
 		o.matched = slices.DeleteFunc(s.subscriptions.matchKey(o.matched, string(o.record.RoutingKey)), unrelated)
 		return true
 	}

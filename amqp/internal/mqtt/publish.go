@@ -9,7 +9,6 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
-	"github.com/understudy-mq/understudy/internal/topic"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -29,7 +28,10 @@ func (r *receiver) publish(first byte, in *wire.Reader) *wire.Error {
 	if in.Err != nil {
 		return in.Err
 	}
-	if err := cmp.Or(r.resolveAlias(&m), r.checkMessage(&m)); err != nil {
+	if err := r.resolveAlias(&m); err != nil {
+		return err
+	}
+	if err := r.checkMessage(&m); err != nil {
 		return err
 	}
 	rec := r.encoder.record(r.opts.MQTT.Exchange, &m, false)
@@ -77,9 +79,6 @@ func (r *receiver) checkMessage(m *wire.Message) *wire.Error {
 	if !wire.IsTopic(m.Topic) {
 		return wire.Errorf(wire.InvalidTopic, "invalid topic %.100q: it must not be empty, or contain + or #", string(m.Topic))
 	}
-	if len(m.Topic) > topic.KeyBytesMax && r.session != nil && !r.session.ExactTopics() { // the attach checks a will's topic
-		return errLong(wire.InvalidTopic, string(m.Topic))
-	}
 	if !r.intake.Fits(uint64(len(m.Payload))) {
 		return wire.Errorf(wire.TooLarge, "the payload has %d bytes, at most %d are allowed", len(m.Payload), r.opts.MaxMessageBytes)
 	}
@@ -105,19 +104,24 @@ func (r *receiver) expect(ack publishAck) *wire.Error {
 
 // submit encodes the commands of a publish.
 func (r *receiver) submit(m *wire.Message, rec *message.Record) {
-	channel := uint16(entry.ChannelReliable)
-	var receipt entry.Receipt
-	switch m.QoS {
-	case 0:
-		channel = entry.ChannelBestEffort
+	x := entry.Publish{Ref: entry.Ref{Channel: entry.ChannelReliable}, Retain: m.Retain && !r.opts.MQTT.IgnoreRetain}
+	switch {
+	case m.QoS == 0:
+		x.Channel = entry.ChannelBestEffort
 		r.Status().NoteUnconfirmed()
-	case 2:
-		receipt = entry.NewReceipt(m.ID, uint16(crc32.Update(crc32.ChecksumIEEE(rec.RoutingKey), crc32.IEEETable, rec.Body)))
+	case m.QoS == 2: // all or nothing, or the repeat of a refused message would reach the other queues twice
+		x.Receipt = entry.NewReceipt(m.ID, uint16(crc32.Update(crc32.ChecksumIEEE(rec.RoutingKey), crc32.IEEETable, rec.Body)))
+	case r.version < wire.V5:
+		x.SetNackless()
 	}
-	inPieces := session.SplitBody(r.commands, channel, rec)
+	x.Fragmented = session.SplitBody(r.commands, x.Channel, rec)
 	r.commands.BeforePublish()
-	r.session.PublishTopic(channel, inPieces, rec, m.Retain, receipt)
+	r.session.PublishTopic(&x, rec)
 }
+
+// errPartial withholds an acknowledgement. Closing the connection would make the client repeat the message again and again, for
+// the queues that have it.
+var errPartial = wire.Errorf(wire.QuotaExceeded, "one of the queues for this topic is full")
 
 // answerPublishes acknowledges the next n submitted publishes, and the refused ones around them.
 // nack is their error, or nil.
@@ -134,6 +138,10 @@ func (s *sender) appendAcks(n uint32, nack *wire.Error) *wire.Error {
 	for len(s.publishes) > 0 && (n > 0 || s.publishes[0].refusal != nil) {
 		ack := shift(&s.publishes)
 		err := cmp.Or(ack.refusal, nack)
+		if err == errPartial { //nolint:errorlint // never wrapped
+			n--
+			continue
+		}
 		if s.closes(ack.refusal) || (ack.refusal == nil && nack != nil && s.version < wire.V5) {
 			return err
 		}
@@ -157,6 +165,8 @@ func (s *sender) appendAcks(n uint32, nack *wire.Error) *wire.Error {
 func nackError(e *session.Event) *wire.Error {
 	const remedy = "delete some with 'understudy retained delete', or by publishing empty ones"
 	switch e.Name {
+	case core.NackPartial:
+		return errPartial
 	case core.NackRetained:
 		return wire.Errorf(wire.QuotaExceeded, "the vhost has reached its limit of retained messages: %s", remedy)
 	case core.NackUserRetained:

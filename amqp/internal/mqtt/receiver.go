@@ -38,7 +38,7 @@ func (r *receiver) FrameSize(b []byte) (octets, limit int) {
 	return octets, min(octets, r.packetLimit())
 }
 
-// MayHoldSecret implements endpoint.SecretReceiver.
+// MayHoldSecret implements endpoint.Receiver.
 func (r *receiver) MayHoldSecret([]byte) bool { return r.session == nil }
 
 // Input implements endpoint.Receiver.

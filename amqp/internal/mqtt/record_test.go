@@ -2,7 +2,6 @@ package mqtt
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"slices"
 	"testing"
@@ -94,7 +93,11 @@ func checkRoundTrip(t *testing.T, m *wire.Message) {
 		t.Fatalf("the state machine reads the topic %q as %q", m.Topic, got)
 	}
 	sections := append(convert.Sections(nil, &o.record, nil, convert.Delivery{}), m.Payload...)
-	if err := cmp.Or(message.CheckProperties(o.record.Properties), amqp10.ParseHead(sections, new(amqp10.Head))); err != nil {
+	err := message.CheckProperties(o.record.Properties)
+	if err == nil {
+		err = amqp10.ParseHead(sections, new(amqp10.Head))
+	}
+	if err != nil {
 		t.Fatal(err)
 	}
 	o.decode("x", wire.V5)

@@ -51,8 +51,10 @@ func (s *sender) Send(events []session.Event, notices []endpoint.Notice) error {
 	s.flush()
 	if s.failed == nil {
 		s.traced.Written()
-		s.settleUnawaited()
+	} else {
+		s.keepUnwritten()
 	}
+	s.settleUnawaited()
 	return nil
 }
 
@@ -61,7 +63,7 @@ func (s *sender) flush() {
 		s.recordAttempts()
 	}
 	s.socket.setWriting(true)
-	s.buf, s.failed = endpoint.WriteOut(s.Conn, s.buf, s.failed)
+	s.buf, s.failed = s.reports.WriteOut(s, s.buf, s.failed)
 	s.socket.setWriting(false)
 }
 

@@ -12,7 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// bestEffortLength is the x-max-length of a client's queue for QoS 0 subscriptions.
+// bestEffortLength is the x-max-length of a client's queue for QoS 0 subscriptions. As in RabbitMQ, that of a
+// session that outlives its connection has no limit.
 const bestEffortLength = 10_000
 
 // entry.Subscription.Options has the options byte of a SUBSCRIBE, and the subscription identifier
@@ -103,9 +104,6 @@ func (r *receiver) subscription(name string, options uint64) (entry.Subscription
 	if err != nil {
 		return entry.Subscription{}, err
 	}
-	if len(name) > topic.KeyBytesMax && !r.session.ExactTopics() {
-		return entry.Subscription{}, errLong(wire.InvalidFilter, name)
-	}
 	if r.bridge && !shared {
 		options |= optionNoLocal | optionRetainAsPublished
 	}
@@ -116,6 +114,7 @@ func (r *receiver) subscription(name string, options uint64) (entry.Subscription
 	switch {
 	case shared:
 		x.Queue = queueName(name, "")
+		x.SetSizeLimit(uint64(r.packetBytes))
 	case options&optionQoS == 0:
 		x.Queue = queueName(r.clientID, "qos0")
 		x.BestEffort = true
@@ -141,10 +140,10 @@ func (r *receiver) add(x request, retained entry.SendRetained) {
 	}
 	r.noteNoLocal(&x.subscription)
 	var arguments message.Table
-	switch {
-	case x.subscription.BestEffort:
+	switch lasts := !x.subscription.Shared && r.session.Grant().Expiry > 0; {
+	case x.subscription.BestEffort && !lasts:
 		arguments = message.Table{{Key: "x-max-length", Value: int64(bestEffortLength)}}
-	case !x.subscription.Shared && r.session.Grant().Expiry > 0 && r.opts.MQTT.QueueType == "quorum":
+	case lasts && !x.subscription.BestEffort && r.opts.MQTT.QueueType == "quorum":
 		arguments = message.Table{{Key: "x-queue-type", Value: "quorum"}}
 	}
 	r.commands.Do(&entry.Subscribe{

@@ -10,7 +10,6 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/internal/mqtt/wire"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/topic"
 	"github.com/understudy-mq/understudy/session"
 )
@@ -98,11 +97,4 @@ func queueName(owner, suffix string) string {
 		owner = strings.ToValidUTF8(owner[:room-len(digest)], "") + digest
 	}
 	return queuePrefix + owner + suffix
-}
-
-// errLong refuses a topic or filter that is longer than a routing key, in a cluster without
-// feature.ExactTopics.
-func errLong(reason wire.Reason, name string) *wire.Error {
-	return wire.Errorf(reason, "%.100q has more than %d bytes, which needs feature level %d: finish the upgrade of the cluster",
-		name, topic.KeyBytesMax, feature.ExactTopics)
 }

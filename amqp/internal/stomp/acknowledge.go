@@ -131,7 +131,7 @@ func (r *receiver) covered(a acknowledgement) ([]uint64, *fault) {
 func (r *receiver) settle(o entry.Outcome, tags []uint64) {
 	for _, tag := range tags {
 		if endpoint.OfStream(tag) {
-			r.conn.Readers().SettleAs(o, mainChannel, tag, false, false)
+			r.conn.Readers().Settle(o, mainChannel, tag, false, false)
 			continue
 		}
 		r.session.Credited(o, 1, r.delivered.Load())

@@ -14,7 +14,6 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -186,7 +185,6 @@ func (r *receiver) open(f *frame, version string) *fault {
 		Vhost:      r.vhost,
 		User:       user,
 		Properties: properties,
-		Level:      feature.Discharge.Level(),
 		Protocol:   entry.ProtocolSTOMP,
 	}
 	s, err := r.conn.Attach(asked, endpoint.Info{
@@ -261,5 +259,6 @@ func (r *receiver) closeSession() *session.Error {
 	if readers := r.conn.Readers(); readers.Any() {
 		readers.Report(true, r.session)
 	}
-	return r.session.Close()
+	why, _ := errors.AsType[*session.Error](r.session.Close())
+	return why
 }

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/internal/frontend"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
@@ -25,7 +26,7 @@ func (s *sender) deliver(e *session.Event) {
 	}
 	if err != nil {
 		s.traced.Logger(s.conn.Log(), e).Error("cannot read a message", "number", e.Number, "error", err)
-		s.reports.ReadFailed(s.conn.Session(), err)
+		endpoint.ReadFailed(s.conn.Session(), err)
 		refusal(core.CodeInternalError, "cannot read message %d: see the node's log", e.Number).send(s)
 		return
 	}
@@ -36,7 +37,7 @@ func (s *sender) deliver(e *session.Event) {
 	s.traced.Add(e, &rec)
 	s.frame(&f, parts)
 	if e.NoAck || e.Windowed {
-		s.reports.Add(e)
+		s.reports.Add(e, len(s.buf))
 	}
 }
 

@@ -175,11 +175,7 @@ func (r *receiver) ensureQueue(f *frame, d destination, channel uint16) *fault {
 // hasMessageGroups reports whether a queue is known to have message groups. No policy can supply their
 // arguments, so a client that names none could otherwise not use the queue's /queue destination.
 func (r *receiver) hasMessageGroups(queue string) bool {
-	look := r.opts.Look
-	if r.opts.LookFor != nil {
-		look = r.opts.LookFor(func(error) {}) // after a failed lookup the declare decides
-	}
-	q, _ := look.Queue(r.vhost, queue)
+	q, _ := r.look.Queue(r.vhost, queue)
 	return q.Groups != nil
 }
 

@@ -51,6 +51,7 @@ type receiver struct {
 	sessionID   string             // the middle of each message-id; a named session has the same on every connection
 	user, vhost string
 
+	look          endpoint.Look
 	declared      map[string]*declaredQueue // the queues of /queue destinations, by name
 	subscriptions map[string]*subscription  // by consumer tag
 	transactions  map[string]*transaction
@@ -59,13 +60,12 @@ type receiver struct {
 	withheld []*frame // frames that wait for a commit, or while publishers are blocked
 }
 
-var _ endpoint.SecretReceiver = (*receiver)(nil)
-
 // New returns the STOMP Protocol for a connection of which nothing has been read.
 func New(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 	r := &receiver{
 		shared:        &shared{conn: c, opts: opts},
 		intake:        session.NewIntake(opts.Flow, opts.MaxMessageBytes),
+		look:          c.Look(),
 		declared:      map[string]*declaredQueue{},
 		subscriptions: map[string]*subscription{},
 		transactions:  map[string]*transaction{},
@@ -76,8 +76,11 @@ func New(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 		Name:     "STOMP",
 		Receiver: r,
 		Intake:   &r.intake,
-		Sender:   &sender{shared: r.shared, call: r.call, traced: c.Traced(), subscriptions: map[string]*subscription{}},
-		Close:    func(e *session.Error) any { return refusal(e.Code, "%s", e.Text) },
+		Sender: &sender{
+			shared: r.shared, call: r.call, traced: c.Traced(), subscriptions: map[string]*subscription{},
+			reports: endpoint.Reports{Socket: c},
+		},
+		Close: func(e *session.Error) any { return refusal(e.Code, "%s", e.Text) },
 
 		AnswersByClosing: true,
 		EndsByEOF:        true,
@@ -100,7 +103,7 @@ func (r *receiver) Start() {}
 // least one more byte.
 func (r *receiver) FrameSize(b []byte) (octets, limit int) { return len(b) + 1, headBytesMax }
 
-// MayHoldSecret implements endpoint.SecretReceiver.
+// MayHoldSecret implements endpoint.Receiver.
 func (r *receiver) MayHoldSecret([]byte) bool { return r.session == nil }
 
 // Finished implements endpoint.Receiver.

@@ -89,7 +89,7 @@ func (s *sender) close() {
 }
 
 func (s *sender) write() {
-	if s.buf, s.err = endpoint.WriteOut(s.conn, s.buf, s.err); s.err == nil {
+	if s.buf, s.err = s.reports.WriteOut(s.conn, s.buf, s.err); s.err == nil {
 		s.traced.Written()
 	}
 }
@@ -137,6 +137,7 @@ func (s *sender) event(e *session.Event) {
 		s.cancelled(e)
 	case core.EffectRefused:
 		s.conn.Status().Closing.Store(true) // no frame may use the channel that discardQueue reopens
+		s.reports.Fail(e.Channel, s.conn.Session(), s.write)
 		if name := s.created; name != "" && e.Channel == mainChannel {
 			s.call(func(r *receiver) { r.discardQueue(name) })
 		}

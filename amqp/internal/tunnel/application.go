@@ -2,7 +2,6 @@ package tunnel
 
 import (
 	"net"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -26,8 +25,10 @@ type Carrier interface {
 	Revocations() uint64
 	// RenewCredit tells the node that Application.Stalled has ended.
 	RenewCredit()
-	// Reserve waits for the memory of a large publish, unless the session has a reservation that no publish has used.
-	Reserve(size uint64)
+	// TakesPieces reports whether the cluster takes exact.Piece. Once it has reported true, it always does.
+	TakesPieces() bool
+	// Expect says how many bytes of a large message are still to come. If waits is set, it waits for their memory.
+	Expect(bytes uint64, waits bool)
 }
 
 // Memory is the sidecar's budget.
@@ -116,13 +117,6 @@ func (a *Application) Waits() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.waiting > 0
-}
-
-// Assembles reports whether the application is in the middle of a large publish.
-func (a *Application) Assembles() bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return slices.ContainsFunc(a.sessions, func(s *Session) bool { return s.piecesBytes > 0 })
 }
 
 func (a *Application) isIdle() bool {

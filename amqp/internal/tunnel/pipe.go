@@ -91,7 +91,7 @@ func (p *Pipe) awaitRoom() error {
 
 func (p *Pipe) passEvents() {
 	if len(p.events) > 0 {
-		p.s.deliver(p.events)
+		p.deliver(p.events)
 		clear(p.events)
 		p.events = p.events[:0]
 	}
@@ -180,12 +180,12 @@ func (p *Pipe) connectionMethod(id wire.ID, args []byte) bool {
 	case wire.IDConnectionBlocked:
 		var m wire.ConnectionBlocked
 		ok := m.Decode(args) == nil
-		s.block(m.Reason)
+		p.block(m.Reason)
 		return ok
 	case wire.IDConnectionUnblocked:
-		s.block("")
+		p.block("")
 	case wire.IDConnectionUpdateSecretOk, wire.IDAccessRequestOk:
-		s.noteReply()
+		p.noteReply()
 	case wire.IDConnectionCloseOk:
 		s.end(nil)
 	case wire.IDConnectionClose:
@@ -195,6 +195,45 @@ func (p *Pipe) connectionMethod(id wire.ID, args []byte) bool {
 		return ok
 	}
 	return true
+}
+
+// deliver passes events to the endpoint.
+func (p *Pipe) deliver(events []session.Event) {
+	s := p.s
+	bytes := 0
+	for i := range events {
+		if kind := events[i].Kind; kind == core.EffectDelivered || kind == core.EffectBrowsed {
+			bytes += len(events[i].Record)
+		}
+	}
+	s.app.mu.Lock()
+	e, wanted := s.endpoint, s.endpoint != nil && !s.detached && !s.ended
+	if wanted {
+		s.app.hold(bytes, 0)
+	}
+	s.app.mu.Unlock()
+	if wanted {
+		e.Events(events)
+	}
+}
+
+// block blocks the application's publishers for a reason, or unblocks them.
+func (p *Pipe) block(reason string) {
+	s := p.s
+	s.app.mu.Lock()
+	own := len(s.app.sessions) == 0 || s.app.sessions[0] == s
+	s.app.mu.Unlock()
+	if own { // a part's node says the same
+		s.app.Flow.SetAll(reason)
+	}
+}
+
+func (p *Pipe) noteReply() {
+	s := p.s
+	s.app.mu.Lock()
+	defer s.app.mu.Unlock()
+	s.owed--
+	s.app.changed.Broadcast()
 }
 
 // ErrorOf returns the reason in a tunnel's close.

@@ -21,8 +21,6 @@ const (
 	unreadBytes = 256 << 10
 	// keptBytes is the largest buffer that a session keeps while it has no input.
 	keptBytes = 4 << 10
-	// piecesBytesMax limits the incomplete messages of a session. The largest message still fits.
-	piecesBytesMax = 192 << 20
 )
 
 // Session is a front end's session at a node.
@@ -33,15 +31,16 @@ type Session struct {
 	done    chan struct{} // closed when the output is complete
 	lookups
 
+	presettled bool // of the next publish; belongs to the front end's reading goroutine
+
 	// app.mu guards the rest.
 	readable       sync.Cond
 	input          []byte // frames
 	taken, flushed int    // lengths within input: the sidecar has read so many, and may read so many
 
-	pieces      map[uint16][][]byte // by channel, of the messages whose publish is to come
-	piecesBytes int
-	readers     map[uint16]*reader // by the front end's channel
-	attachment  exact.Opened       // as of the last call of Attachment
+	pieces     pieces
+	readers    map[uint16]*reader // by the front end's channel
+	attachment exact.Opened       // as of the last call of Attachment
 
 	endpoint  session.Endpoint
 	owed      int  // replies on channel 0
@@ -64,7 +63,7 @@ func (s *Session) Attach(c Carrier, e session.Endpoint) error {
 	s.carrier = c
 	s.grant = session.Grant{
 		Named: o.Named, State: core.SessionState(o.State), Expiry: o.Expiry, KeepInFlight: o.KeepInFlight, Address: o.Address,
-		InFlight: int(o.InFlight), Released: int(o.Released), Identified: true,
+		InFlight: int(o.InFlight), Released: int(o.Released),
 	}
 	s.app.mu.Lock()
 	defer s.app.mu.Unlock()
@@ -79,6 +78,12 @@ func (s *Session) Attach(c Carrier, e session.Endpoint) error {
 
 // Grant implements endpoint.Session.
 func (s *Session) Grant() session.Grant { return s.grant }
+
+// Group implements endpoint.Session.
+func (s *Session) Group() uint64 { return s.carrier.Opened().Group }
+
+// Expect does nothing, because the events have whole messages.
+func (*Session) Expect([]session.Event) {}
 
 // Attachment implements endpoint.Session.
 func (s *Session) Attachment() entry.Ref {
@@ -120,7 +125,7 @@ func (s *Session) Do(cmd entry.Addressed) {
 	s.app.mu.Lock()
 	defer s.app.mu.Unlock()
 	if x, closes := cmd.(*entry.ChannelClose); closes {
-		s.takePieces(x.Channel)
+		s.pieces.take(x.Channel, s.app.memory)
 	}
 	if !s.app.unanswered { // a command that rests on a missing answer could replace a subscription
 		s.add(func(dst []byte) []byte { return appendCommand(dst, cmd, s.app.groupOf) })
@@ -145,54 +150,8 @@ func (s *Session) Progress(channel uint16, _ string, offset uint64) {
 	s.flush()
 }
 
-// Reserve implements frontend.Remote.
-func (s *Session) Reserve(size uint64) {
-	alone := true
-	s.app.mu.Lock()
-	for _, other := range s.app.sessions {
-		other.flush() // an earlier publish keeps its reservation until a node has it
-		alone = alone && (other == s || other.piecesBytes == 0)
-	}
-	s.app.mu.Unlock()
-	if alone { // otherwise the application could wait for its own reservation
-		s.carrier.Reserve(size)
-	}
-}
-
-// Fragment implements endpoint.Session. The piece waits for its publish, whose header must have the message's size.
-func (s *Session) Fragment(channel uint16, piece []byte) { s.FragmentOf(channel, [][]byte{piece}) }
-
-// FragmentOf implements endpoint.Session.
-func (s *Session) FragmentOf(channel uint16, pieces [][]byte) {
-	piece := slices.Concat(pieces...)
-	s.app.mu.Lock()
-	fits := s.piecesBytes+len(piece) <= piecesBytesMax
-	if fits && !s.detached {
-		if s.pieces == nil {
-			s.pieces = map[uint16][][]byte{}
-		}
-		s.pieces[channel] = append(s.pieces[channel], piece)
-		s.piecesBytes += len(piece)
-		s.app.memory.Input.Add(int64(len(piece)))
-	} else {
-		s.detach() // a later publish would lack this piece
-	}
-	s.app.mu.Unlock()
-	if !fits {
-		s.end(&session.Error{Code: core.CodeResourceError, Text: "sidecar: the incomplete messages of this connection are too large"})
-	}
-}
-
-// takePieces removes and returns the pieces of a channel. app.mu is held.
-func (s *Session) takePieces(channel uint16) [][]byte {
-	pieces := s.pieces[channel]
-	delete(s.pieces, channel)
-	for _, piece := range pieces {
-		s.piecesBytes -= len(piece)
-		s.app.memory.Input.Add(-int64(len(piece)))
-	}
-	return pieces
-}
+// Presettled implements endpoint.Session.
+func (s *Session) Presettled() { s.presettled = true }
 
 // Publish implements endpoint.Session.
 func (s *Session) Publish(channel uint16, mandatory, inPieces bool, rec *message.Record) {
@@ -207,16 +166,20 @@ func (s *Session) PublishKnown(channel uint16, inPieces bool, rec *message.Recor
 func (s *Session) publish(channel uint16, mandatory, inPieces bool, rec *message.Record, duplicates exact.Duplicates) {
 	var scratch [64]byte
 	rest := exact.Coder{Buf: scratch[:0]}
+	duplicates.Presettled, s.presettled = s.presettled, false
 	duplicates.Code(&rest)
 	s.app.mu.Lock()
 	defer s.app.mu.Unlock()
 	var pieces [][]byte
 	if inPieces { // a small message can pass another link's large one in a transaction
-		pieces = s.takePieces(channel)
+		pieces = s.pieces.take(channel, s.app.memory)
 	}
 	s.add(func(dst []byte) []byte {
 		dst = wire.AppendMethod(dst, channel, &wire.BasicPublish{Exchange: rec.Exchange, RoutingKey: rec.RoutingKey, Mandatory: mandatory})
 		dst = wire.AppendHeader(dst, channel, exact.Class, uint64(len(rec.Sections))+rec.BodySize, rest.Buf)
+		if inPieces && pieces == nil {
+			return exact.AppendOn(dst, channel, &exact.Piece{Sections: rec.Sections, Data: rec.Body})
+		}
 		sections := rec.Sections
 		dst = slices.Grow(dst, len(sections)+int(rec.BodySize)+(len(pieces)+1)*wire.FrameOverhead)
 		for _, piece := range pieces {
@@ -287,42 +250,6 @@ func (s *Session) Sent(handled, waiting int) (stalled bool) {
 
 // ExcusesSilence implements frontend.Remote.
 func (s *Session) ExcusesSilence() bool { return s.carrier.ExcusesSilence() }
-
-// deliver passes events to the endpoint.
-func (s *Session) deliver(events []session.Event) {
-	bytes := 0
-	for i := range events {
-		if kind := events[i].Kind; kind == core.EffectDelivered || kind == core.EffectBrowsed {
-			bytes += len(events[i].Record)
-		}
-	}
-	s.app.mu.Lock()
-	e, wanted := s.endpoint, s.endpoint != nil && !s.detached && !s.ended
-	if wanted {
-		s.app.hold(bytes, 0)
-	}
-	s.app.mu.Unlock()
-	if wanted {
-		e.Events(events)
-	}
-}
-
-// block blocks the application's publishers for a reason, or unblocks them.
-func (s *Session) block(reason string) {
-	s.app.mu.Lock()
-	own := len(s.app.sessions) == 0 || s.app.sessions[0] == s
-	s.app.mu.Unlock()
-	if own { // a part's node says the same
-		s.app.Flow.SetAll(reason)
-	}
-}
-
-func (s *Session) noteReply() {
-	s.app.mu.Lock()
-	defer s.app.mu.Unlock()
-	s.owed--
-	s.app.changed.Broadcast()
-}
 
 // await flushes, and waits until done or until the output is complete. app.mu is held.
 func (s *Session) await(done func() bool) {
@@ -458,8 +385,8 @@ func (s *Session) detach() {
 
 // leave removes a session from its application. app.mu is held.
 func (s *Session) leave() {
-	for channel := range s.pieces {
-		s.takePieces(channel)
+	for channel := range s.pieces.held {
+		s.pieces.take(channel, s.app.memory)
 	}
 	s.app.sessions = slices.DeleteFunc(s.app.sessions, func(other *Session) bool { return other == s })
 	s.app.changed.Broadcast()

@@ -9,7 +9,7 @@
 //
 // Concurrency: values and pure functions.
 //
-// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
+// Not a supported API: the exported names exist for Understudy's own use, and may change.
 package wire
 
 //go:generate go run ./internal/gen methods.go internal/gen/amqp0-9-1.stripped.extended.xml internal/gen/access.xml

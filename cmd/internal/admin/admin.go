@@ -167,7 +167,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	highest := int64(bodyBytesMax)
 	path := r.URL.EscapedPath()
 	if strings.HasPrefix(path, "/api/definitions") || strings.HasSuffix(path, "/publish") || strings.HasSuffix(path, "/republish") ||
-		strings.HasSuffix(path, "/restore/parts") {
+		strings.HasSuffix(path, "/restore") || strings.HasSuffix(path, "/restore/parts") {
 		highest = bigBodyBytesMax
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, highest)

@@ -199,6 +199,8 @@ func (f *fake) TopicPermissions() []api.TopicPermission {
 func (f *fake) PutUser(_ context.Context, by, name string, u api.NewUser) error {
 	return f.called("%s puts %s %v", by, name, *u.Tags)
 }
+func (*fake) CheckLockout(context.Context, ...api.NewUser) error { return nil }
+
 func (f *fake) DeleteUser(_ context.Context, by, name string) error {
 	return f.called("%s deletes %s", by, name)
 }
@@ -613,24 +615,14 @@ func TestOnlyGroupsWithAVoteOnTheNodeKeepItFromStopping(t *testing.T) {
 		{api.Group{Voters: []uint64{2, 4, 5}, Learners: []uint64{1}}, 200},
 		{api.Group{Voters: []uint64{4}}, 200},
 		{api.Group{Voters: []uint64{1}, Class: "durable"}, 503},
-		{api.Group{Voters: []uint64{1}, Class: "single"}, 200},
+		{api.Group{Voters: []uint64{1}, Class: "single"}, 503},
+		{api.Group{Voters: []uint64{2}, Learners: []uint64{1}, Class: "single"}, 200},
 	} {
 		f := voters(true, true, true, false, true)
 		f.groups = append(f.groups, c.group)
 		if w := f.call("GET", "/health/may-stop", ""); w.Code != c.want {
 			t.Errorf("%+v: %d %s, want %d", c.group, w.Code, w.Body, c.want)
 		}
-	}
-}
-
-func TestMayStopWarnsOfTheGroupsThatStopWithTheNode(t *testing.T) {
-	f := voters(true, true, true)
-	f.groups = append(f.groups,
-		api.Group{Group: 7, Voters: []uint64{1}, Class: "single"}, api.Group{Group: 8, Voters: []uint64{2}, Class: "single"})
-	w := f.call("GET", "/health/may-stop", "")
-	body := w.Body.String()
-	if w.Code != 200 || !strings.Contains(body, "only replica of Raft group 7") || strings.Contains(body, "group 8") {
-		t.Errorf("%d %s", w.Code, body)
 	}
 }
 

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -61,9 +64,22 @@ func unavailable(w http.ResponseWriter, err error) {
 	fail(w, http.StatusServiceUnavailable, "unavailable", oneLine(err))
 }
 
-// oneLine joins the lines of an error, so that a subcommand prints one line.
+// erlangTerms explains the terms in which the broker, like RabbitMQ, tells AMQP clients what is wrong with a value.
+var erlangTerms = map[string]string{
+	"value_negative": "must not be negative", "value_zero": "must not be 0", "value_too_large": "is too large",
+	"max_value_exceeded": "is too large", "no_integer": "must be a whole number", "leftover_string": "must be a whole number",
+	"unacceptable_type": "has the wrong type", "invalid_max_age": "must be a number with one of the units Y, M, D, h, m and s",
+	"routing_key_but_no_dlx_defined": "needs x-dead-letter-exchange",
+}
+
+var erlangTerm = regexp.MustCompile(`(?m): \{?(` + strings.Join(slices.Sorted(maps.Keys(erlangTerms)), "|") + `)(,.*?\}|$)`)
+
+// oneLine returns an error in plain words and on one line, as a subcommand prints it.
 func oneLine(err error) string {
-	return strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' }), "; ")
+	text := erlangTerm.ReplaceAllStringFunc(err.Error(), func(term string) string {
+		return ": the value " + erlangTerms[erlangTerm.FindStringSubmatch(term)[1]]
+	})
+	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == '\n' }), "; ")
 }
 
 // decode reads a JSON body into v. On failure it writes the error response and returns false. Like

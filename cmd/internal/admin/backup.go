@@ -16,9 +16,14 @@ type Backups interface {
 	// Set tests the plan's destination, and stores the plan. Errors: Conflict, Unavailable.
 	Set(ctx context.Context, by string, p api.BackupPlan) (api.BackupAccepted, error)
 	Delete(ctx context.Context, by string) error
+	// GoLive lets a restored cluster act outside itself. Errors: Unavailable.
+	GoLive(ctx context.Context, by string) error
 	// Download writes a single backup to w as a tar archive. Errors: Conflict, Unavailable.
 	Download(ctx context.Context, by string, e api.BackupEncryption, progress bool, w io.Writer) error
 	Confirm(r api.BackupReceipt) error
+	// Files lists the files of the automatic backups, and CopyFile writes one of them to w. Errors: Conflict, NotFound, Unavailable.
+	Files(ctx context.Context) ([]api.BackupFile, error)
+	CopyFile(ctx context.Context, by, name string, w io.Writer) error
 }
 
 // downloadStall is how long the receiver of a backup may accept no data.
@@ -31,6 +36,9 @@ func (h *Handler) backupRoutes() router {
 		{"DELETE", "/api/backup", h.administrators(h.deleteBackup)},
 		{"POST", "/api/backup/download", h.administrators(h.downloadBackup)},
 		{"POST", "/api/backup/download/receipt", h.administrators(h.confirmBackup)},
+		{"GET", "/api/backup/files", h.administrators(h.backupFiles)},
+		{"GET", "/api/backup/files/{backup}/{name}", h.administrators(h.backupFile)},
+		{"POST", "/api/go-live", h.administrators(h.goLive)},
 	}
 }
 
@@ -60,6 +68,10 @@ func (h *Handler) deleteBackup(w http.ResponseWriter, r *http.Request) {
 	done(w, h.o.Backups.Delete(r.Context(), caller(r).Name))
 }
 
+func (h *Handler) goLive(w http.ResponseWriter, r *http.Request) {
+	done(w, h.o.Backups.GoLive(r.Context(), caller(r).Name))
+}
+
 func (h *Handler) confirmBackup(w http.ResponseWriter, r *http.Request) {
 	var receipt api.BackupReceipt
 	if decodeStrictly(w, r, &receipt) {
@@ -72,26 +84,45 @@ func (h *Handler) downloadBackup(w http.ResponseWriter, r *http.Request) {
 	if !decodeStrictly(w, r, &encryption) {
 		return
 	}
-	out := &backupResponse{w: w}
+	out := &backupResponse{w: w, contentType: "application/x-tar"}
 	progress := r.URL.Query().Get("progress") == "true"
-	switch err := h.o.Backups.Download(r.Context(), caller(r).Name, encryption, progress, out); {
-	case err == nil:
-	case out.begun:
-		breakOff(w, err)
-	default:
+	out.end(h.o.Backups.Download(r.Context(), caller(r).Name, encryption, progress, out))
+}
+
+func (h *Handler) backupFiles(w http.ResponseWriter, r *http.Request) {
+	files, err := h.o.Backups.Files(r.Context())
+	if err != nil {
 		done(w, err)
+		return
 	}
+	answer(w, http.StatusOK, files)
+}
+
+func (h *Handler) backupFile(w http.ResponseWriter, r *http.Request) {
+	out := &backupResponse{w: w, contentType: "application/octet-stream"}
+	out.end(h.o.Backups.CopyFile(r.Context(), caller(r).Name, r.PathValue("backup")+"/"+r.PathValue("name"), out))
 }
 
 // backupResponse begins a response at the first write, so that earlier errors get a status code.
 type backupResponse struct {
-	w     http.ResponseWriter
-	begun bool
+	w           http.ResponseWriter
+	contentType string
+	begun       bool
+}
+
+func (b *backupResponse) end(err error) {
+	switch {
+	case err == nil:
+	case b.begun:
+		breakOff(b.w, err)
+	default:
+		done(b.w, err)
+	}
 }
 
 func (b *backupResponse) Write(p []byte) (int, error) {
 	if !b.begun {
-		b.w.Header().Set("Content-Type", "application/x-tar")
+		b.w.Header().Set("Content-Type", b.contentType)
 		b.begun = true
 	}
 	_ = http.NewResponseController(b.w).SetWriteDeadline(time.Now().Add(downloadStall)) // a request over AMQP has no deadline

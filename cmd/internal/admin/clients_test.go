@@ -144,6 +144,8 @@ func TestFailedHealthChecksGiveTheirReason(t *testing.T) {
 		{fake{}, "protocol-listener/amqp091", 200, `"protocol":"amqp"`},
 		{fake{}, "protocol-listener/mqtt", 503, `"missing":"mqtt","protocols":["amqp"]`},
 		{voters(true), "node-is-quorum-critical", 200, "single node cluster"},
+		{fake{groups: []api.Group{{Voters: []uint64{1}, Learners: []uint64{2}}}},
+			"node-is-quorum-critical", 503, "no quorum of its 1 voters"},
 		{voters(true, true, true), "node-is-quorum-critical", 200, `"status":"ok"`},
 		{voters(true, true, false), "node-is-mirror-sync-critical", 503, "no quorum of its 3 voters without understudy@1, understudy@3"},
 		{fake{}, "certificate-expiration/1/weeks", 200, `"status":"ok"`},

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 )
 
@@ -102,7 +101,7 @@ func (h *Handler) started(w http.ResponseWriter, r *http.Request) {
 }
 
 // mayStop fails if a Raft group would lose its quorum without this node. Only ready voters with complete
-// replicas count. A single node may always stop, and so may the node of a group whose rule asks for one replica.
+// replicas count. A cluster of one node may always stop.
 // Callers need no password, so they wait for each other: the other nodes get one query at a time.
 func (h *Handler) mayStop(w http.ResponseWriter, r *http.Request) {
 	if reason := h.failoverForbidsStop(); reason != "" {
@@ -110,16 +109,12 @@ func (h *Handler) mayStop(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	groups := h.o.Cluster.Groups()
-	if !slices.ContainsFunc(groups, func(g api.Group) bool { return len(g.Voters) > 1 }) {
+	if !slices.ContainsFunc(groups, func(g api.Group) bool { return len(g.Voters)+len(g.Learners) > 1 }) {
 		passed(w, api.Health{Reason: "single node cluster"})
 		return
 	}
 	self := func(id uint64) bool { return api.NodeName(id) == h.o.Cluster.Name() }
-	warnings := outageWarnings(groups, self)
-	groups = slices.DeleteFunc(groups, func(g api.Group) bool {
-		hasReplica := slices.ContainsFunc(slices.Concat(g.Voters, g.Learners), self)
-		return !hasReplica || isUnreplicated(g)
-	})
+	groups = slices.DeleteFunc(groups, func(g api.Group) bool { return !slices.ContainsFunc(slices.Concat(g.Voters, g.Learners), self) })
 	select {
 	case h.asks <- struct{}{}:
 		defer func() { <-h.asks }()
@@ -164,24 +159,7 @@ func (h *Handler) mayStop(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	passed(w, api.Health{Warnings: warnings})
-}
-
-func isUnreplicated(g api.Group) bool {
-	return len(g.Voters) == 1 && g.Class == string(placement.Single)
-}
-
-// outageWarnings returns a warning for each group of the class single whose voter is this node. Failing
-// the check instead would block every restart of the node.
-func outageWarnings(groups []api.Group, self func(id uint64) bool) (warnings []string) {
-	const text = "this node has the only replica of Raft group %d: a stop makes the group's vhosts unavailable, " +
-		"and closes their clients at all nodes"
-	for _, g := range groups {
-		if isUnreplicated(g) && self(g.Voters[0]) {
-			warnings = append(warnings, fmt.Sprintf(text, g.Group))
-		}
-	}
-	return warnings
+	healthy(w)
 }
 
 // checkPort passes if this node listens on the port in the path.

@@ -14,7 +14,7 @@ type Link interface {
 	// Promote and Switchover return once the promoted cluster serves clients. Errors: Conflict,
 	// Unavailable.
 	Promote(ctx context.Context) (api.Promotion, error)
-	// ForcePromote promotes the standby even without the consent of automatic failover.
+	// ForcePromote promotes the standby even if that can lose confirmed messages.
 	ForcePromote(ctx context.Context) (api.Promotion, error)
 	Switchover(ctx context.Context, s api.Switchover) (api.Promotion, error)
 	// Begin starts a promotion in the background, or a switchover if planned is not nil. Health.Plan
@@ -23,6 +23,8 @@ type Link interface {
 	// Cancel aborts a running switchover, whichever node started it. The primary keeps serving.
 	// Errors: Conflict, Unavailable.
 	Cancel(ctx context.Context) error
+	// MayForget returns a Conflict if Health.Forget needs force.
+	MayForget(name string) error
 	// Promotion returns the report of this cluster's promotion, or false if there was none.
 	Promotion() (api.Promotion, bool)
 	// Modes returns the replication mode of every vhost.

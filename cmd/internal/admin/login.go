@@ -57,6 +57,9 @@ func (h *Handler) secretOf(r *http.Request) string {
 func (h *Handler) loggedIn(w http.ResponseWriter, r *http.Request) (api.Whoami, bool) {
 	if secret := h.secretOf(r); secret != "" {
 		if caller, ok := h.o.Logins.LoggedIn(r.Context(), secret, peerOf(r)); ok {
+			if !hasManagementTag(caller) { // otherwise the login would return with the user's group or scope
+				h.o.Logins.EndLogin(r.Context(), secret)
+			}
 			return caller, tagged(w, r, caller)
 		}
 	}

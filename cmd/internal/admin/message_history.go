@@ -72,7 +72,7 @@ func parseSearch(query string) (s api.MessageSearch, progress bool, err error) {
 			if s.Limit, err = strconv.Atoi(text); err != nil || s.Limit < 1 {
 				err = errors.New("expected a whole number above 0")
 			}
-		case name != "bodies" && name != "progress":
+		case name != "bodies" && name != "destinations" && name != "progress":
 			err = errors.New("unknown parameter")
 		case text != "true" && text != "false":
 			err = errors.New("expected true or false")
@@ -82,6 +82,7 @@ func parseSearch(query string) (s api.MessageSearch, progress bool, err error) {
 		}
 	}
 	s.Bodies = values.Get("bodies") == "true"
+	s.Destinations = values.Get("destinations") == "true"
 	return s, values.Get("progress") == "true", nil
 }
 

@@ -51,12 +51,13 @@ func (h *Handler) messageRoutes() router {
 		{"POST", "/api/exchanges/{vhost}/{name}/publish", h.asClient(h.publishMessage)},
 		{"POST", "/api/exchanges/{vhost}/{name}/route", h.routeMessage},
 		{"POST", "/api/queues/{vhost}/{name}/move", h.moveMessages},
+		{"GET", "/api/queues/{vhost}/{name}/dead-letters", h.moveMessages},
 		{"GET", "/api/queues/{vhost}/{name}/messages", h.peekMessages},
 		{"GET", "/api/queues/{vhost}/{name}/unacked", h.unacked},
 		{"GET", "/api/queues/{vhost}/{name}/message-groups", h.messageGroups},
 		{"GET", "/api/sessions/{vhost}/{id}/deliveries", h.sessionDeliveries},
 		{"GET", "/api/message-history/{vhost}", h.findMessages},
-		{"POST", "/api/message-history/{vhost}/republish", h.asClient(h.republishMessages)},
+		{"POST", "/api/message-history/{vhost}/republish", h.asClient(h.administrators(h.republishMessages))},
 		{"GET", "/api/retained-messages/{vhost}", h.listRetained},
 		{"DELETE", "/api/retained-messages/{vhost}", h.deleteRetained},
 		{"GET", "/api/retained-messages/{vhost}/content", h.retainedContent},
@@ -216,13 +217,15 @@ func (h *Handler) getMessages(w http.ResponseWriter, r *http.Request) {
 	answer(w, http.StatusOK, rows)
 }
 
+// moveMessages serves a move, and also the list of dead letters, which is a brief dry run of sending them back.
 func (h *Handler) moveMessages(w http.ResponseWriter, r *http.Request) {
 	vhost, ok := h.inVhost(w, r)
-	var x api.Move
-	if !ok || !decodeStrictly(w, r, &x) {
+	lists := r.Method != http.MethodPost
+	x := api.Move{Back: lists, Brief: lists}
+	if !ok || (!lists && !decodeStrictly(w, r, &x)) || unclearDryRun(w, r, r.URL.Query()) {
 		return
 	}
-	moved, err := h.on(r).Messages.MoveMessages(r.Context(), caller(r).Name, vhost, r.PathValue("name"), x, asked(r, "dry-run"))
+	moved, err := h.on(r).Messages.MoveMessages(r.Context(), caller(r).Name, vhost, r.PathValue("name"), x, lists || asked(r, "dry-run"))
 	if err != nil {
 		made(w, true, err)
 		return

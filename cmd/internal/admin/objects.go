@@ -16,8 +16,7 @@ type Objects interface {
 	DeclareQueue(ctx context.Context, user, vhost, name string, q api.NewQueue) (created bool, err error)
 	DeleteQueue(ctx context.Context, user, vhost, name string, ifUnused, ifEmpty bool) error
 	PurgeQueue(ctx context.Context, user, vhost, name string) error
-	// PauseQueue pauses or resumes a queue's deliveries. Like MoveMessages, it returns Conflict while
-	// the cluster has older nodes that do not support it.
+	// PauseQueue pauses or resumes a queue's deliveries.
 	PauseQueue(ctx context.Context, user, vhost, name string, paused bool) error
 	DeclareExchange(ctx context.Context, user, vhost, name string, x api.NewExchange) (created bool, err error)
 	DeleteExchange(ctx context.Context, user, vhost, name string, ifUnused bool) error

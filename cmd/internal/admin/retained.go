@@ -71,11 +71,12 @@ func (h *Handler) retainedContent(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) deleteRetained(w http.ResponseWriter, r *http.Request) {
-	vhost, query, ok := h.strictQuery(w, r, "topic", "filter", "all", "dry-run", "after", "exchange")
+	vhost, query, ok := h.strictQuery(w, r, "topic", "filter", "all", "dry-run", "after", "exchange", "preview")
 	if !ok {
 		return
 	}
 	x := selectionOf(query)
+	x.Preview = query.Get("preview")
 	if asked(r, "all") == (x.Topic+x.Filter != "") {
 		fail(w, http.StatusBadRequest, "bad_request", "give one of topic=TOPIC, filter=FILTER and all=true")
 		return

@@ -16,9 +16,9 @@ type Sessions interface {
 	// CloseSession ends a session, attached or not, and requeues its unsettled deliveries. Errors:
 	// NotFound, Unavailable.
 	CloseSession(ctx context.Context, by string, s api.Session) error
-	// CloseSessionsOf ends the named sessions of local users that have been deleted. Errors:
-	// Unavailable.
-	CloseSessionsOf(ctx context.Context, users []string) error
+	// RevokeSessions cancels the wills, and requeues the deliveries, of the named sessions whose local users
+	// have lost access. A background task does the same, also for the vhosts that are unavailable now.
+	RevokeSessions(ctx context.Context)
 }
 
 func (h *Handler) sessionRoutes() router {

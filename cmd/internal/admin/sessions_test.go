@@ -13,7 +13,7 @@ func (f *fake) CloseSession(_ context.Context, by string, s api.Session) error {
 	return f.called("%s closes %s of %s in %s", by, s.ID, s.User, s.Vhost)
 }
 
-func (*fake) CloseSessionsOf(context.Context, []string) error { return nil }
+func (*fake) RevokeSessions(context.Context) {}
 
 func TestSessionsAreSeenByTheirUserAndByMonitors(t *testing.T) {
 	f := &fake{vhost: "/", sessions: []api.Session{{ID: "a", User: "guest", Vhost: "/"}, {ID: "b", User: "management", Vhost: "/"}}}

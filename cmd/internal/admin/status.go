@@ -76,7 +76,7 @@ func (h *Handler) clusterHealth(w http.ResponseWriter, _ *http.Request) {
 	reason := s.Verdict
 	if len(s.Problems) > 0 {
 		var ids []string
-		for _, p := range s.Problems {
+		for _, p := range api.PublicProblems(s.Problems) {
 			ids = append(ids, p.ID)
 		}
 		slices.Sort(ids)
@@ -88,5 +88,9 @@ func (h *Handler) clusterHealth(w http.ResponseWriter, _ *http.Request) {
 func (h *Handler) forgetReader(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
 	w = h.recorded(w, r, "reader_forgotten")
+	if err := h.o.Link.MayForget(name); err != nil && r.URL.Query().Get("force") != "true" {
+		done(w, err)
+		return
+	}
 	done(w, h.o.Health.Forget(r.Context(), name))
 }

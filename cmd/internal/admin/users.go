@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -24,6 +23,8 @@ type Accounts interface {
 	TopicPermissions() []api.TopicPermission
 	PutUser(ctx context.Context, by, name string, u api.NewUser) error
 	DeleteUser(ctx context.Context, by, name string) error
+	// CheckLockout returns a Conflict if the changes would leave no administrator. A deletion has only a name.
+	CheckLockout(ctx context.Context, changes ...api.NewUser) error
 	// SetUserLimit sets one of a user's limits. A negative value removes it.
 	SetUserLimit(ctx context.Context, by, user, limit string, value int) error
 	SetPermission(ctx context.Context, by string, p api.Permission) error
@@ -161,10 +162,9 @@ func (h *Handler) putUserExtras(r *http.Request, x userExtras, isNew bool) (err 
 }
 
 func (h *Handler) deleteUser(w http.ResponseWriter, r *http.Request) {
-	name := r.PathValue("user")
-	err := h.o.Accounts.DeleteUser(r.Context(), caller(r).Name, name)
-	if err == nil || errors.Is(err, api.ErrNoUser) { // a repeated request completes an interrupted one
-		err = cmp.Or(h.o.Sessions.CloseSessionsOf(r.Context(), []string{name}), err)
+	err := h.o.Accounts.DeleteUser(r.Context(), caller(r).Name, r.PathValue("user"))
+	if err == nil {
+		h.o.Sessions.RevokeSessions(r.Context())
 	}
 	changed(w, r, false, err)
 }
@@ -175,13 +175,22 @@ func (h *Handler) deleteUsers(w http.ResponseWriter, r *http.Request) {
 	if !decode(w, r, &b) {
 		return
 	}
+	deletions := make([]api.NewUser, len(b.Users))
+	for i, name := range b.Users {
+		deletions[i].Name = name
+	}
+	if err := h.o.Accounts.CheckLockout(r.Context(), deletions...); err != nil {
+		done(w, err)
+		return
+	}
 	for _, name := range b.Users {
 		if err := h.o.Accounts.DeleteUser(r.Context(), caller(r).Name, name); err != nil && !errors.Is(err, api.ErrNoUser) {
 			done(w, err)
 			return
 		}
 	}
-	done(w, h.o.Sessions.CloseSessionsOf(r.Context(), b.Users))
+	h.o.Sessions.RevokeSessions(r.Context())
+	done(w, nil)
 }
 
 // of reports whether user and vhost match the request's path. A part that the path omits matches

@@ -25,3 +25,10 @@ func (h *Handler) continueVhostRestore(w http.ResponseWriter, r *http.Request) {
 	}
 	answer(w, http.StatusOK, progress)
 }
+
+func (h *Handler) replaceVhost(w http.ResponseWriter, r *http.Request) {
+	var x api.VhostReplacement
+	if decodeStrictly(w, r, &x) {
+		done(w, h.on(r).Vhosts.ReplaceVhost(r.Context(), caller(r).Name, r.PathValue("vhost"), x))
+	}
+}

@@ -28,6 +28,8 @@ type Vhosts interface {
 	// adds to its contents.
 	BeginVhostRestore(ctx context.Context, by, name string, x api.NewVhostRestore) error
 	ContinueVhostRestore(ctx context.Context, by, name string, x api.VhostRestorePart) (api.VhostRestoreProgress, error)
+	// ReplaceVhost deletes a vhost, and gives its name and its permissions to a completely restored one.
+	ReplaceVhost(ctx context.Context, by, name string, x api.VhostReplacement) error
 }
 
 func (h *Handler) vhostRoutes() router {
@@ -43,6 +45,7 @@ func (h *Handler) vhostRoutes() router {
 		{"DELETE", "/api/vhosts/{vhost}/move", h.administrators(h.cancelVhostMove)},
 		{"POST", "/api/vhosts/{vhost}/restore", h.administrators(h.beginVhostRestore)},
 		{"POST", "/api/vhosts/{vhost}/restore/parts", h.administrators(h.continueVhostRestore)},
+		{"POST", "/api/vhosts/{vhost}/restore/replace", h.administrators(h.replaceVhost)},
 	}
 }
 

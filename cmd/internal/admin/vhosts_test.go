@@ -33,6 +33,10 @@ func (f *fake) ContinueVhostRestore(_ context.Context, by, name string, _ api.Vh
 	return api.VhostRestoreProgress{}, f.called("%s continues the restore of %s", by, name)
 }
 
+func (f *fake) ReplaceVhost(_ context.Context, by, name string, _ api.VhostReplacement) error {
+	return f.called("%s replaces %s", by, name)
+}
+
 func (f *fake) PutVhost(_ context.Context, by, name string, v api.NewVhost) (bool, error) {
 	text := ""
 	if v.Description != nil {

@@ -37,7 +37,7 @@ type Health struct {
 	Ports     []int      `json:"ports,omitempty"`
 	Protocols []string   `json:"protocols,omitempty"`
 	Expired   []Expiring `json:"expired,omitempty"`
-	Warnings  []string   `json:"warnings,omitempty"` // limits of a check that has passed
+	Warnings  []string   `json:"warnings,omitempty"` // limits of a check that has passed, from a node of 0.7.0
 }
 
 // Overview is /api/overview.
@@ -419,8 +419,7 @@ type Connection struct {
 	ClientProperties map[string]any `json:"client_properties"`
 	AuthMechanism    string         `json:"auth_mechanism,omitempty"`
 	// ExactResume is set if a sidecar hides failovers from the connection's application.
-	ExactResume bool `json:"exact_resume"`
-	// MessageStats is absent if the connection's node runs release 0.5.0 or older.
+	ExactResume  bool             `json:"exact_resume"`
 	MessageStats *ConnectionStats `json:"message_stats,omitempty"`
 	// Group is the Raft group of its vhost, or of its fragment. It is absent during the handshake.
 	Group uint64 `json:"group,omitempty"`

@@ -44,9 +44,12 @@ const (
 	BackupStarting = "starting" // the current backup is not complete and verified yet
 	BackupRunning  = "running"
 	BackupFailing  = "failing"
-	BackupPaused   = "paused"  // the cluster was restored, and its destination has not been set again
+	BackupPaused   = "paused"  // the cluster was restored, and has not gone live
 	BackupStandby  = "standby" // the cluster is not the primary
 )
+
+// HeldReason says why a restored cluster does not act outside itself.
+const HeldReason = "this cluster was restored from a backup, and its original may still run: if it does not, run understudy go-live"
 
 // BackupStatus is the state of a cluster's automatic backups.
 type BackupStatus struct {
@@ -76,4 +79,13 @@ type BackupAccepted struct {
 type BackupReceipt struct {
 	Cluster string    `json:"cluster"`
 	Until   time.Time `json:"until"` // the backup's recovery point
+}
+
+// BackupFile is a file of the cluster's automatic backups.
+type BackupFile struct {
+	Name     string    `json:"name"` // BACKUP/FILE
+	Bytes    int64     `json:"bytes"`
+	Written  time.Time `json:"written"`
+	Archived bool      `json:"archived,omitempty"` // its storage class may not be readable
+	Fault    string    `json:"fault,omitempty"`    // why it cannot be examined
 }

@@ -24,7 +24,7 @@ type Definitions struct {
 	Bindings         []DefinedBinding  `json:"bindings"`
 }
 
-// Imported is the response to an import of definitions that skipped some entries.
+// Imported is the response to an import of definitions that skipped some entries or keys.
 type Imported struct {
 	LeftOut []string `json:"left_out"` // each skipped entry, with its place in the file and the reason
 }
@@ -42,6 +42,8 @@ type Defined struct {
 	Kind  string `json:"kind"` // user, vhost, permission, policy, queue, ...
 	Vhost string `json:"vhost,omitempty"`
 	Name  string `json:"name"`
+	// EndsLogins marks a user whose password or tags the import replaces.
+	EndsLogins bool `json:"ends_logins,omitempty"`
 }
 
 // DefinedUser is a user in a definitions file.
@@ -128,7 +130,7 @@ type DefinedQueue struct {
 	Durable    Bool                       `json:"durable"`
 	AutoDelete Bool                       `json:"auto_delete"`
 	Arguments  map[string]json.RawMessage `json:"arguments"`
-	Type       string                     `json:"type,omitempty"` // as the argument x-queue-type
+	Type       string                     `json:"type,omitempty"` // as the argument x-queue-type, except that "classic" has no effect
 	Exact      *Exact                     `json:"exact,omitempty"`
 }
 
@@ -170,3 +172,7 @@ type Exact struct {
 	Hashing  string `json:"hashing,omitempty"`         // the exchange's method: rabbitmq, rendezvous or rendezvous-by-id
 	Position uint64 `json:"position,omitempty,string"` // of a binding
 }
+
+// RulesParameter is the global parameter in which a cluster stores its rules: the settings that travel with its data. Its value is
+// an object with their names and values.
+const RulesParameter = "cluster-rules"

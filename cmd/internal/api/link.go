@@ -13,7 +13,7 @@ type Link struct {
 	Contest *Contest `json:"contest,omitempty"`
 	// Sites has the names that the other sites have reported to this node, by cluster id.
 	Sites map[string]string `json:"sites,omitempty"`
-	// Roster is the replicated list of all sites. It is absent until a standby has connected, and during an upgrade from 0.6.0.
+	// Roster is the replicated list of all sites. It is absent until a standby has connected.
 	Roster []LinkSite `json:"roster,omitempty"`
 	// SourceGeneration is the generation of a standby's primary.
 	SourceGeneration uint64 `json:"source_generation,omitempty"`
@@ -268,10 +268,15 @@ const StandbyReason = "standby, not promoted"
 // ModeParameter is the global parameter with the cluster's replication mode. It has the keys of a link-confirm policy.
 const ModeParameter = "replication-mode"
 
+// OnLossBlock means that confirms wait for a lost standby without a limit.
+const OnLossBlock = "block"
+
 // VhostMode is a row of /api/link/modes.
 type VhostMode struct {
 	Vhost string `json:"vhost"`
 	Mode  string `json:"mode"` // async, bounded or sync; unknown if the vhost's Raft group does not answer
+	// OnLoss is OnLossBlock or degrade(TIME). It is empty in the mode async, and for the default of automatic failover.
+	OnLoss string `json:"on_loss,omitempty"`
 	// InForce is async while confirms do not wait for a standby despite Mode. Only a primary can know that they wait.
 	InForce string `json:"in_force"`
 	Policy  string `json:"policy,omitempty"`  // the policy that overrides the cluster's mode

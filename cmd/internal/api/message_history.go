@@ -21,6 +21,7 @@ type MessageSearch struct {
 	Limit         int    `json:"limit,omitempty"`
 	After         string `json:"after,omitempty"` // MessageHistory.Next of the previous page
 	Bodies        bool   `json:"bodies,omitempty"`
+	Destinations  bool   `json:"destinations,omitempty"` // asks for FoundMessage.Destinations
 }
 
 // Texts returns the fields that are strings, by the names of their query parameters.
@@ -34,10 +35,11 @@ func (s *MessageSearch) Texts() map[string]*string {
 
 // MessageHistory is the result of a search.
 type MessageHistory struct {
-	Vhost    string         `json:"vhost"`
-	Messages []FoundMessage `json:"messages"`
-	From     int64          `json:"from"` // the searched time, in Unix ms
-	Until    int64          `json:"until"`
+	Vhost      string         `json:"vhost"`
+	Conditions string         `json:"conditions"` // what was searched for, for people
+	Messages   []FoundMessage `json:"messages"`
+	From       int64          `json:"from"` // the searched time, in Unix ms
+	Until      int64          `json:"until"`
 	// Complete means that all of the requested time was searched, and that no further message matches.
 	Complete bool     `json:"complete"`
 	Gaps     []string `json:"gaps"`           // the parts that were not searched, each with the reason
@@ -63,6 +65,9 @@ type FoundMessage struct {
 	Now           []MessageEvent `json:"now"`               // the places that still hold the message
 	Notes         []string       `json:"notes"`             // the parts of the timeline or the content that are missing
 	Message       *Message       `json:"message,omitempty"` // properties and body, if they were requested
+	// Destinations, if requested, has the queues that have lost the message, or in which it ended with the
+	// searched outcome. "" stands for the exchange of a message that has reached no queue.
+	Destinations []string `json:"destinations,omitempty"`
 }
 
 // MessageEvent is one step of a message's timeline.
@@ -77,7 +82,7 @@ type MessageEvent struct {
 	User       string `json:"user,omitempty"`
 	Consumer   string `json:"consumer,omitempty"`
 	Connection string `json:"connection,omitempty"`
-	Client     string `json:"client,omitempty"` // the connection's own name, if it is still open
+	Client     string `json:"client,omitempty"` // the connection's own name
 	Session    string `json:"session,omitempty"`
 }
 
@@ -93,11 +98,16 @@ type SearchProgress struct {
 type Republish struct {
 	Refs    []string `json:"refs"`
 	Since   int64    `json:"since,omitempty"`    // is ignored
-	ToQueue string   `json:"to_queue,omitempty"` // "" for each message's own exchange and routing key
+	ToQueue string   `json:"to_queue,omitempty"` // for all messages, whether or not it has lost them
+	// Destinations has one of FoundMessage.Destinations for each of Refs, which then lists a message once for
+	// each. Without it and ToQueue, a message returns to all queues that have lost it.
+	Destinations []string `json:"destinations,omitempty"`
+	// Run is a random text. Requests with the same one publish a message only once, and each counts it.
+	Run string `json:"run,omitempty"`
 	// Records, if set, has the stored form of each message of Refs, from a backup. Only an
 	// administrator may set it.
 	Records [][]byte `json:"records,omitempty"`
-	// Former, if set, has the state of each of Records in the queue ToQueue.
+	// Former, if set, has the state of each of Records in its destination.
 	Former []FormerState `json:"former,omitempty"`
 	// SkipMissing skips a message whose content has left the history, instead of stopping at it.
 	SkipMissing bool `json:"skip_missing,omitempty"`
@@ -124,5 +134,6 @@ type Republished struct {
 	Count    int    `json:"count"`
 	Missing  int    `json:"missing,omitempty"`  // skipped because of SkipMissing
 	Repeated int    `json:"repeated,omitempty"` // skipped because of SkipRepeated
+	NotLost  int    `json:"not_lost,omitempty"` // skipped because they have no destination
 	Error    string `json:"error,omitempty"`    // why the next message has failed
 }

@@ -20,8 +20,8 @@ type NewMigration struct {
 	FromAdmin string `json:"from_admin,omitempty"` // the URL of RabbitMQ's management API
 	Queues    string `json:"queues,omitempty"`     // a regular expression that selects queues; "" for all
 	Prefetch  int    `json:"prefetch,omitempty"`   // the limit on each queue's messages in flight
-	// AllowAutoDelete has no effect. Durable auto-delete queues only cause a warning.
-	AllowAutoDelete bool `json:"allow_auto_delete,omitempty"`
+	// Accept is a regular expression for the whole names of the queues and exchanges that may be migrated although they are not carried.
+	Accept string `json:"accept_not_carried,omitempty"`
 }
 
 // Migration is one row of /api/migrations.

@@ -7,6 +7,7 @@ type RetainedSelection struct {
 	Filter   string `json:"filter,omitempty"`   // an MQTT topic filter
 	Exchange string `json:"exchange,omitempty"` // "" is the setting mqtt-exchange
 	After    string `json:"after,omitempty"`    // the field next of the previous response
+	Preview  string `json:"preview,omitempty"`  // a deletion takes only the messages of the dry run that returned this value
 }
 
 // RetainedMessage describes the retained message of a topic.
@@ -41,5 +42,7 @@ type RetainedDeletion struct {
 	// topics, and Why is the first such refusal.
 	Forbidden int    `json:"forbidden"`
 	Why       string `json:"why,omitempty"`
-	Next      string `json:"next,omitempty"` // set if the request has stopped before the end
+	Next      string `json:"next,omitempty"`  // set if the request has stopped before the end
+	Total     int    `json:"total,omitempty"` // the messages of all requests with this Preview, even if their responses were lost
+	Preview   string `json:"preview,omitempty"`
 }

@@ -90,9 +90,9 @@ type NodeStatus struct {
 	Zone     string `json:"zone,omitempty"`
 	Proxy    bool   `json:"proxy,omitempty"`
 	Draining bool   `json:"draining,omitempty"`
-	// History is absent for a node that does not answer, holds no messages or runs an older release.
+	// History is absent for a node that does not answer or holds no messages.
 	History *HistoryReach `json:"history,omitempty"`
-	// Capacity is absent for a node that does not answer, has just started or runs an older release.
+	// Capacity is absent for a node that does not answer or has just started.
 	Capacity *Capacity `json:"capacity,omitempty"`
 }
 

@@ -51,6 +51,8 @@ type NewUser struct {
 	PasswordHash     *string `json:"password_hash,omitempty"`
 	HashingAlgorithm string  `json:"hashing_algorithm,omitempty"` // the algorithm of PasswordHash
 	Tags             *Tags   `json:"tags,omitempty"`              // if omitted, the user has no tags, as in RabbitMQ
+	// OverlapSeconds is how long the former password still works beside Password.
+	OverlapSeconds float64 `json:"overlap_seconds,omitempty"`
 }
 
 // BulkDelete is the body of POST /api/users/bulk-delete.

@@ -27,6 +27,7 @@ const (
 	ProblemWorkLimit      = "work-limit"
 	ProblemLimitReached   = "limit-reached"
 	ProblemRedelivery     = "redelivery-loop"
+	ProblemLettersWait    = "dead-letters-wait"
 	ProblemQueuePaused    = "queue-paused"
 	ProblemSharedID       = "session-conflict"
 	ProblemIgnored        = "argument-ignored"
@@ -54,6 +55,26 @@ const (
 	ProblemAlone          = "node-alone"
 	ProblemRabbitMQ       = "rabbitmq-config"
 )
+
+// ProblemSecurity is no problem of its own. On the routes without a login, it stands for all that would guide an attacker.
+const ProblemSecurity = "security"
+
+// PublicProblems returns the ids, severities and nodes of problems, as a caller without a login may see them.
+func PublicProblems(problems []Problem) (public []Problem) {
+	exposed := false
+	for _, p := range problems {
+		switch p.ID {
+		case ProblemGuest, ProblemWeakPassword, ProblemWeakSecret, ProblemPlainPort, ProblemNotEncrypted:
+			exposed = true
+		default:
+			public = append(public, Problem{ID: p.ID, Severity: p.Severity, Nodes: p.Nodes})
+		}
+	}
+	if exposed { // their number and their nodes would tell them apart
+		public = append(public, Problem{ID: ProblemSecurity, Severity: Warning})
+	}
+	return public
+}
 
 // The severities of problems, the worst first.
 const (

@@ -12,6 +12,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/core/message"
+	sessions "github.com/understudy-mq/understudy/session"
 )
 
 const (
@@ -80,6 +81,7 @@ type caller struct {
 	vhost, user string // the bridge's vhost and owner
 	title       string
 	session     session
+	presettled  bool  // as in terminus
 	pool        *pool // nil unless it shares a connection
 	// sockets has the open AMQP connections of a Broker; may be nil.
 	sockets *sockets
@@ -104,6 +106,9 @@ func (by caller) properties() message.Table {
 	t := amqp.Table{"product": "Understudy", "connection_name": by.title}
 	if s := by.session; s.id != "" {
 		t["x-session-id"], t["x-session-expiry"], t["x-session-expect"], t["x-session-bridge"] = s.id, s.expiry, s.expect, true
+	}
+	if by.presettled {
+		t[sessions.BridgePresettled] = true
 	}
 	return fields(t)
 }

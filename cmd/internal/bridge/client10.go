@@ -43,7 +43,6 @@ type client10 struct {
 type failure10 struct {
 	condition values.Symbol
 	text      string
-	info      values.Map
 }
 
 func (e *failure10) Error() string { return fmt.Sprintf("%s: %s", e.condition, e.text) }
@@ -54,7 +53,7 @@ func errorOf(encoded []byte, fallback error) error {
 	if encoded == nil || wire.Decode(encoded, &e) != nil {
 		return fallback
 	}
-	return &failure10{e.Condition, e.Description, e.Info}
+	return &failure10{e.Condition, e.Description}
 }
 
 func (w *world) open10(ctx context.Context, p place, by caller, c *client10) error {

@@ -3,6 +3,7 @@ package bridge
 import (
 	"context"
 	"errors"
+	"strings"
 )
 
 // Consumer arguments.
@@ -60,6 +61,15 @@ type destination interface {
 	blames(error) bool
 	// obstacle returns the reason why the broker has stopped its publishers, or "".
 	obstacle() string
+}
+
+// takesRejectionAsFinal reports whether a message that another broker rejects is not sent again. RabbitMQ has given it to the
+// exchange's other queues. Each retry would give them another copy, and keep all later messages from them.
+func (t *terminus) takesRejectionAsFinal() bool {
+	if t.protocol == amqp10 {
+		return t.presettled && (strings.HasPrefix(t.address, "/exchange") || strings.HasPrefix(t.address, "/topic/"))
+	}
+	return t.presettled && t.queue == "" && (t.exchange == nil || *t.exchange != "")
 }
 
 // answer is the destination's confirm or refusal of the messages numbered first to last. A refusal

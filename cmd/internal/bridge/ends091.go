@@ -245,7 +245,9 @@ func (d *destination091) handle(m wire.Method, _ *parcel) {
 	case *wire.BasicAck:
 		a = answerOf(m.DeliveryTag, m.Multiple, nil)
 	case *wire.BasicNack:
-		a = answerOf(m.DeliveryTag, m.Multiple, errFull)
+		if a = answerOf(m.DeliveryTag, m.Multiple, errFull); !d.ours && d.to.takesRejectionAsFinal() {
+			a.refusal = nil
+		}
 	case *wire.BasicReturn:
 		a.refusal = fmt.Errorf("%w: no queue for exchange '%s' and key '%s'", errUnroutable, m.Exchange, m.RoutingKey)
 	case *wire.ChannelClose:

@@ -263,8 +263,12 @@ func (d *destination10) disposed(x *wire.Disposition) {
 	first := number(x.First)
 	last := number(x.Last.Or(x.First))
 	d.mu.Unlock()
+	refusal := refusalOf(x.State)
+	if wire.Is(x.State, wire.CodeRejected) && !d.blames(refusal) && !d.ours && d.to.takesRejectionAsFinal() {
+		refusal = nil
+	}
 	if last > 0 { // otherwise the disposition belongs to an earlier link
-		d.answer(d.outcome, answer{first: uint64(max(first, 1)), last: uint64(last), refusal: refusalOf(x.State)})
+		d.answer(d.outcome, answer{first: uint64(max(first, 1)), last: uint64(last), refusal: refusal})
 	}
 }
 

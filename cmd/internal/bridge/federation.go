@@ -162,7 +162,7 @@ func (l *federation) runExchange(ctx context.Context, w *worker, at place) error
 		Exchange: far,
 		Upstream: l.name,
 	}, End{Protocol: amqp091, URI: "amqp:///", Exchange: l.resource})
-	to := l.outlet(w, &terminus{exchange: &l.resource})
+	to := l.outlet(w, &terminus{exchange: &l.resource, presettled: l.ackMode != onConfirm})
 	if err := to.connect(ctx); err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ type Federated struct {
 	Queue bool
 	Keys  map[string]string // the policy's federation keys; see Upstreams
 	// Author is the record of the user who set the policy (ComponentPolicyAuthor). It is zero for a
-	// policy that was set before feature.PolicyAuthors.
+	// policy that an older release has stored without one.
 	Author Bridge
 }
 

@@ -102,10 +102,12 @@ type terminus struct {
 	consumerTag   string
 	exchange, key *string // nil keeps each message's own exchange or routing key
 	predeclared   bool
+	takesDefault  bool                      // the definition leaves predeclared to Options.Predeclared
 	unchanged     bool                      // messages go from one queue to another as they are; see unchanged.go
 	address       string                    // AMQP 1.0 only
 	private       bool                      // the queue is another connection's, and its messages end with it
 	copies        bool                      // the messages are a trial's, and keep their user-id
+	presettled    bool                      // the source does not await its confirms, so a full queue must not stop the other queues
 	listed        func(queue string) Listed // as in TransferOptions; may be nil
 
 	properties, annotations, applicationProperties map[string]any // string values to set on each AMQP 1.0 message
@@ -145,6 +147,7 @@ func readShovel(name string, value []byte) (*shovel, error) {
 		x.fault("src-delete-after-duration should be a positive integer (seconds)")
 	}
 	src, dest := &s.source, &s.destination
+	dest.presettled = s.ackMode != onConfirm
 	switch {
 	case src.protocol == amqp10:
 	case src.queue == "" && src.exchange == nil:
@@ -173,7 +176,7 @@ func readShovel(name string, value []byte) (*shovel, error) {
 func (x *definition) terminus(side, name string) terminus {
 	e := terminus{
 		protocol: x.choice(side+"-protocol", amqp091, amqp10, local), queue: x.text(side + "-queue"),
-		queueArgs: x.table(side + "-queue-args"), predeclared: x.flag(side + "-predeclared"),
+		queueArgs: x.table(side + "-queue-args"), predeclared: x.flag(side + "-predeclared"), takesDefault: !x.has(side + "-predeclared"),
 		exchange: x.optional(side + "-exchange"), key: x.optional(side + "-exchange-key"),
 	}
 	e.places = x.places(side+"-uri", name, e.protocol)

@@ -51,7 +51,7 @@ func FederationDigest(p core.PolicyInfo) string {
 }
 
 // PolicyAuthor returns the record of the user who set a federating policy, or the zero Bridge for a
-// policy that was set before feature.PolicyAuthors.
+// policy that an older release has stored without one.
 func PolicyAuthor(m *core.Machine, p core.PolicyInfo) Bridge {
 	record, there := FindStored(m, p.Vhost, ComponentPolicyAuthor, p.Name)
 	if there && record.Value != FederationDigest(p) {

@@ -281,7 +281,10 @@ func (s *stream) settle(m *parcel) {
 func (s *stream) why() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return cmp.Or(s.failure, s.source.why())
+	if s.failure != nil {
+		return s.failure
+	}
+	return s.source.why()
 }
 
 // abort tries to store the last position, and drops the connection. If storing fails, the next run

@@ -21,9 +21,10 @@ type Bridge struct {
 	Component, Name string
 	Value           string // the parameter's JSON value
 	User            string // the owner, whose rights the bridge has
-	// Revision orders the changes of a vhost's parameters. It is 0 for a value that was stored
-	// before feature.ParameterRevisions.
+	// Revision orders the changes of a vhost's parameters. It is 0 for a value that an older
+	// release has stored.
 	Revision uint64
+	Held     bool // the cluster was restored, and must not contact other brokers
 }
 
 type key struct{ vhost, component, name string }
@@ -50,6 +51,8 @@ type Options struct {
 	// Migrate runs a migration until ctx ends. It returns nil if the migration is over.
 	Migrate func(context.Context, MigrationJob) error
 	Logger  *slog.Logger
+	// Predeclared is the default of a shovel's src-predeclared and dest-predeclared.
+	Predeclared bool
 }
 
 // Store keeps the progress of bridges in the replicated state.

@@ -7,18 +7,20 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/internal/task"
+	sessions "github.com/understudy-mq/understudy/session"
 )
 
 // The states of a bridge.
 const (
 	Starting = "starting"
 	Running  = "running"
-	Waiting  = "waiting"    // the destination accepts nothing, or the node has no free slot
+	Waiting  = "waiting"    // the destination accepts nothing, the node has no free slot, or the bridge is held
 	Retrying = "retrying"   // the bridge will reconnect after a delay
 	Stopped  = "terminated" // the bridge will not reconnect
 )
@@ -139,6 +141,9 @@ func (w *worker) job() (job, error) {
 	if err != nil {
 		return nil, err
 	}
+	for _, t := range []*terminus{&s.source, &s.destination} {
+		t.predeclared = t.predeclared || (t.takesDefault && w.s.o.Predeclared && t.queue != "")
+	}
 	if why := s.circular(w.bridge.Vhost); why != "" {
 		return nil, errors.New(why)
 	}
@@ -155,12 +160,30 @@ func (w *worker) work(ctx context.Context) {
 		w.vacate()
 		return
 	}
+	if w.bridge.Held && isRemote(j) {
+		w.setState(Waiting, api.HeldReason)
+		w.vacate()
+		return
+	}
 	if s, isShovel := j.(*shovel); isShovel && s.lifetime > 0 {
 		w.workFor(ctx, j, s.lifetime)
 		return
 	}
 	w.retry(ctx, j)
 	w.vacate()
+}
+
+// isRemote reports whether a shovel or a federation link has an end at another broker. A migration holds itself, because
+// it must still be able to end.
+func isRemote(j job) bool {
+	var places []place
+	switch j := j.(type) {
+	case *shovel:
+		places = slices.Concat(j.source.places, j.destination.places)
+	case *federation:
+		places = j.places
+	}
+	return slices.ContainsFunc(places, func(p place) bool { return !p.here() })
 }
 
 // workFor runs a bridge until its lifetime is over, and then removes it.
@@ -178,7 +201,7 @@ func (w *worker) workFor(ctx context.Context, j job, lifetime time.Duration) {
 // retry runs a bridge, and restarts it after each failure, with a delay that grows while it keeps
 // failing.
 func (w *worker) retry(ctx context.Context, j job) {
-	for attempt, delay := 0, j.retries(); ; attempt++ {
+	for attempt, pauses := 0, task.Doubling(j.retries(), max(j.retries(), delayMax)); ; attempt++ {
 		begun := time.Now()
 		err := runContained(ctx, w.log, func(ctx context.Context) error { return j.run(ctx, w, attempt) })
 		w.counts.pending.Store(0)
@@ -198,14 +221,14 @@ func (w *worker) retry(ctx context.Context, j job) {
 			return
 		}
 		if time.Since(begun) > delayMax {
-			delay = j.retries()
+			pauses.Reset()
 		}
+		delay := pauses.NextBackOff()
 		w.setState(Retrying, err.Error())
 		w.log.Warn("bridge is interrupted", "reason", err, "again_in", delay)
 		if !task.Sleep(ctx, delay) {
 			return
 		}
-		delay = max(j.retries(), min(2*delay, delayMax))
 	}
 }
 
@@ -213,7 +236,7 @@ func (w *worker) retry(ctx context.Context, j job) {
 // every node.
 func (w *worker) id(end string) string {
 	name := sha256.Sum256([]byte(w.bridge.Component + "\x00" + w.bridge.Name))
-	return "bridge-" + w.bridge.VhostID + "-" + hex.EncodeToString(name[:12]) + "-" + end
+	return sessions.BridgePrefix + w.bridge.VhostID + "-" + hex.EncodeToString(name[:12]) + "-" + end
 }
 
 // as returns the identity with which the bridge connects to a broker.
@@ -236,6 +259,7 @@ func (w *worker) outlet(delay time.Duration, attempt int, dial func(context.Cont
 
 func (w *worker) destination(ctx context.Context, at place, to *terminus, prefetch int) (destination, error) {
 	by := w.as(session{w.id("to"), keepDay, "any"})
+	by.presettled = to.presettled
 	if to.protocol == amqp10 {
 		return w.s.world.destination10(ctx, at, to, by, prefetch)
 	}

@@ -25,7 +25,7 @@ func (c *Config) bindAuth(f *pflag.FlagSet) {
 	f.StringVar(&c.AuthHTTPTopicPath, "auth-http-topic-path", c.AuthHTTPTopicPath,
 		"URL at which the authentication service checks routing keys; without it, its users cannot use topic exchanges")
 	f.StringVar(&c.AuthHTTPMethod, "auth-http-method", c.AuthHTTPMethod,
-		"method of requests to the authentication service: get, or post, which keeps passwords out of URLs")
+		"method of requests to the authentication service: post, or get, which puts passwords into URLs and is the default with RabbitMQ's configuration")
 	f.Float64Var(&c.AuthHTTPRequestTimeout, "auth-http-request-timeout", c.AuthHTTPRequestTimeout,
 		"time limit for a request to the authentication service, in seconds or as a duration such as 500ms")
 	f.Float64Var(&c.AuthHTTPConnectionTimeout, "auth-http-connection-timeout", c.AuthHTTPConnectionTimeout,

@@ -1,19 +1,11 @@
 package config
 
 import (
-	"cmp"
-
 	"github.com/spf13/pflag"
 )
 
-// former maps the old names of settings, which still work, to their current names.
-var former = map[string]string{"prometheus": "metrics"}
-
 // bind declares the flags, in the order of the manual's reference. Each sets its field of c.
 func (c *Config) bind(f *pflag.FlagSet) {
-	f.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-		return pflag.NormalizedName(cmp.Or(former[name], name))
-	})
 	c.bindNode(f)
 	c.bindCluster(f)
 	c.bindTLS(f)
@@ -32,7 +24,7 @@ func (c *Config) bind(f *pflag.FlagSet) {
 func (c *Config) bindNode(f *pflag.FlagSet) {
 	f.StringVar(&c.Data, "data", c.Data, "data directory of this node")
 	f.Uint64Var(&c.NodeID, "node-id", c.NodeID, "ID of this node, unique in the cluster")
-	f.StringVar(&c.AMQP, "amqp", c.AMQP, "listen address for AMQP 0-9-1 and 1.0 clients without TLS, or off")
+	f.StringVar(&c.AMQP, "amqp", c.AMQP, "listen address for AMQP 0-9-1 and 1.0 clients without TLS, or off; --amqps turns it off unless it is set")
 	f.StringVar(&c.AMQPS, "amqps", c.AMQPS, "listen address for AMQP over TLS (off by default; requires --tls-cert and --tls-key)")
 	c.bindClients(f)
 	c.bindMQTT(f)
@@ -55,7 +47,7 @@ func (c *Config) bindNode(f *pflag.FlagSet) {
 func (c *Config) bindCluster(f *pflag.FlagSet) {
 	f.StringVar(&c.Cluster, "cluster", c.Cluster,
 		"initial members, 1=HOST:PEERPORT,2=...; ignored once the node has data (default: this node alone)")
-	f.StringVar(&c.Join, "join", c.Join, "admin URLs of a cluster to join as a learner, URL,...; authenticates as --default-user and retries for two minutes. With --cluster, only a node that is not an initial member, or was removed, joins; it becomes a voter automatically")
+	f.StringVar(&c.Join, "join", c.Join, "nodes of a cluster to join as a learner, URL,...: peer://HOST:PORT, which needs the peer secret or certificates, or an admin URL, where it logs in as --default-user; retries for two minutes. With --cluster, only a node that is not an initial member, or was removed, joins; it becomes a voter automatically")
 	f.IntVar(&c.Groups, "groups", c.Groups, "number of Raft groups for vhosts at the first start, 1 to 64; 'groups add' makes more")
 	f.StringVar(&c.Role, "role", c.Role, "replica, or proxy for a node that serves clients and holds no messages; a proxy requires --join")
 	f.StringVar(&c.HostName, "host-name", c.HostName,
@@ -111,7 +103,7 @@ func (c *Config) bindReplication(f *pflag.FlagSet) {
 	f.BoolVar(&c.S3InstanceRole, "s3-instance-role", c.S3InstanceRole,
 		"get S3 credentials for backups and the witness from the cloud's instance metadata service, if there are no others")
 	f.Float64Var(&c.BackupAgeMax, "backup-age-max", c.BackupAgeMax,
-		"age of the last backup above which a problem is reported, in seconds or as a duration such as 26h; 0 for no check")
+		"age of the last backup above which a problem is reported, in seconds or as a duration such as 8d; 0 for 26h once one has run")
 	f.StringVar(&c.LinkTLSCert, "link-tls-cert", c.LinkTLSCert,
 		"certificate for replication: the primary's server certificate or a standby's client certificate (PEM; reloaded when it changes)")
 	f.StringVar(&c.LinkTLSKey, "link-tls-key", c.LinkTLSKey, "private key of --link-tls-cert (PEM)")
@@ -120,7 +112,7 @@ func (c *Config) bindReplication(f *pflag.FlagSet) {
 }
 
 func (c *Config) bindWitness(f *pflag.FlagSet) {
-	f.StringVar(&c.Witness, "witness", c.Witness, "store at a third location for automatic failover: consul://HOST:PORT/PATH, etcd://HOST:PORT/PATH or s3://HOST/BUCKET/PATH; etcd+http:// and the like turn TLS off")
+	f.StringVar(&c.Witness, "witness", c.Witness, "store at a third location for automatic failover: consul://HOST:PORT/PATH, etcd://HOST:PORT/PATH or s3://HOST/BUCKET/PATH, with commas between several HOST:PORT; etcd+http:// and the like turn TLS off")
 	f.StringVar(&c.WitnessTokenFile, "witness-token-file", c.WitnessTokenFile,
 		"file with Consul's ACL token, USER:PASSWORD for etcd, or ACCESS_KEY:SECRET_KEY for S3")
 	f.StringVar(&c.WitnessTLSCert, "witness-tls-cert", c.WitnessTLSCert, "client certificate for the witness (PEM)")
@@ -141,7 +133,7 @@ func (c *Config) bindDefinitions(f *pflag.FlagSet) {
 	f.StringVar(&c.DefaultPass, passKey, c.DefaultPass, "password of --default-user; as a flag it is visible to other users of this host (default: guest for guest)")
 	f.StringVar(&c.DefaultPassFile, "default-pass-file", c.DefaultPassFile, "file with the password of --default-user")
 	f.StringVar(&c.DefaultVhost, "default-vhost", c.DefaultVhost,
-		"vhost created with a new cluster, in which --default-user has all permissions")
+		"vhost of clients that name none; a new cluster creates it, with all permissions for --default-user")
 	f.StringVar(&c.PasswordHashing, "password-hashing", c.PasswordHashing,
 		"hash for new passwords: pbkdf2, or RabbitMQ's weaker sha256 or sha512, which RabbitMQ and all its tools can read")
 	f.StringVar(&c.DefaultQueueType, "default-queue-type", c.DefaultQueueType,
@@ -150,6 +142,8 @@ func (c *Config) bindDefinitions(f *pflag.FlagSet) {
 	f.StringVar(&c.LoadDefinitions, "load-definitions", c.LoadDefinitions,
 		"file or directory of RabbitMQ definitions (JSON), imported at the first start and at each start after a change; at the first start its users replace --default-user")
 	f.BoolVar(&c.SkipRefused, "skip-refused", c.SkipRefused, "skip and log the invalid entries of --load-definitions, and import the rest")
+	f.BoolVar(&c.ShovelPredeclared, "shovel-predeclared", c.ShovelPredeclared,
+		"the default of a shovel's src-predeclared and dest-predeclared: it waits for its queues instead of declaring them")
 	f.StringVar(&c.BridgeHosts, "bridge-hosts", c.BridgeHosts,
 		"hosts that shovels and federation may connect to, HOST,...: names, *.DOMAIN, addresses and networks such as 10.0.0.0/8 (default: any; link-local addresses are never allowed)")
 }
@@ -184,7 +178,7 @@ func (c *Config) bindLimits(f *pflag.FlagSet) {
 	f.Float64Var(&c.DrainSeconds, "drain-seconds", c.DrainSeconds,
 		"time limit for a graceful shutdown, in seconds or as a duration such as 1m; consumers get half of it to acknowledge")
 	f.Float64Var(&c.ConsumerTimeoutSeconds, "consumer-timeout-seconds", c.ConsumerTimeoutSeconds,
-		"time to acknowledge a delivery unless its consumer, queue or policy sets one, in seconds or as a duration such as 4h (0: no limit); the same on every node")
+		"time to acknowledge a delivery unless its consumer, queue or policy sets one, in seconds or as a duration such as 4h (0: no limit)")
 	c.bindQuorum(f)
 	f.StringVar(&c.AMQPAdvertise, "amqp-advertise", c.AMQPAdvertise,
 		"HOST:PORT that is advertised to clients for this node (default: the host of --peer and the port of --amqp, or of --amqps if --amqp is off)")
@@ -213,7 +207,8 @@ func (c *Config) bindLogging(f *pflag.FlagSet) {
 		"also publish the log to amq.rabbitmq.log in vhost /, with the level as routing key; set it on every node")
 	f.StringVar(&c.ReportReaders, "report-readers", c.ReportReaders,
 		"readers of events, the log exchange and the firehose: tagged (monitoring or administrator), "+
-			"permitted (read permission suffices, except for events in /), or auto (tagged if version 0.4 created the cluster, otherwise permitted)")
+			"permitted (read permission suffices, except for events in /), or auto (permitted, unless the stored data of the cluster asks "+
+			"for a tag; the default with RabbitMQ's configuration)")
 	f.StringVar(&c.LogExchangeLevel, "log-exchange-level", c.LogExchangeLevel, "log level of --log-exchange: debug, info, warn or error")
 	f.StringVar(&c.EventExchangeVhost, "event-exchange-vhost", c.EventExchangeVhost,
 		"vhost of amq.rabbitmq.event, whose readers see the events of all vhosts (in / they need the monitoring tag); empty for no event exchange; the same on every node")

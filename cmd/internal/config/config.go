@@ -77,6 +77,7 @@ type Config struct {
 	WebMQTTS             string  `yaml:"web-mqtts" as:"optional"`
 	MQTTVhost            string  `yaml:"mqtt-vhost"`
 	MQTTExchange         string  `yaml:"mqtt-exchange"`
+	MQTTIgnoreRetain     bool    `yaml:"mqtt-ignore-retain"`
 	MQTTPrefetch         int     `yaml:"mqtt-prefetch"`
 	MQTTSessionExpiryMax int64   `yaml:"mqtt-session-expiry-max" as:"whole-seconds"`
 	MQTTQueueType        string  `yaml:"mqtt-queue-type" as:"choice"`
@@ -225,7 +226,8 @@ type Config struct {
 	LoadDefinitions string `yaml:"load-definitions" as:"path"` // a file or directory; "" is none
 	SkipRefused     bool   `yaml:"skip-refused"`
 
-	BridgeHosts string `yaml:"bridge-hosts" as:"hosts"` // "" is everywhere
+	BridgeHosts       string `yaml:"bridge-hosts" as:"hosts"` // "" is everywhere
+	ShovelPredeclared bool   `yaml:"shovel-predeclared"`
 
 	MaxMessageBytes int64   `yaml:"max-message-bytes" as:"size"`
 	HistoryHours    float64 `yaml:"history-hours" as:"hours"`
@@ -243,6 +245,9 @@ type Config struct {
 	QuorumRequeueToBack bool  `yaml:"quorum-requeue-to-back"`
 
 	QuorumTimeoutReleases bool `yaml:"quorum-timeout-releases"`
+	QuorumRelaxedChecks   bool `yaml:"quorum-relaxed-checks"`
+
+	DefaultConsumerPrefetch int `yaml:"default-consumer-prefetch"` // 0 is no limit
 
 	ProductName string `yaml:"product-name" as:"choice"`
 
@@ -295,7 +300,6 @@ func Default() Config {
 		FrameMax:           int64(tuning.FrameMax),
 		IncomingTimestamps: "off",
 
-		MQTTVhost:            mqtt.Vhost,
 		MQTTExchange:         mqtt.Exchange,
 		MQTTPrefetch:         int(mqtt.Prefetch),
 		MQTTSessionExpiryMax: int64(mqtt.SessionExpiryMax.Seconds()),
@@ -306,7 +310,6 @@ func Default() Config {
 		MQTTAnonymousUser:    mqtt.AnonymousUser,
 		MQTTLoginTimeout:     10,
 
-		STOMPVhost:         stomp.Vhost,
 		STOMPTopicExchange: stomp.TopicExchange,
 		STOMPNackRequeue:   stomp.NackRequeue,
 		STOMPTrailingLF:    stomp.TrailingLF,
@@ -322,7 +325,7 @@ func Default() Config {
 		Weight:              1,
 		ReplaceAfterSeconds: 300,
 
-		AuthHTTPMethod:         "get",
+		AuthHTTPMethod:         "post",
 		AuthHTTPRequestTimeout: 5,
 
 		LinkHoldSeconds:     3600,
@@ -361,7 +364,7 @@ func Default() Config {
 		LogFormat: "text",
 
 		LogExchangeLevel:   "info",
-		ReportReaders:      ReadersAuto,
+		ReportReaders:      ReadersTagged,
 		EventExchangeVhost: "/",
 	}
 }
@@ -454,6 +457,9 @@ func (c Config) LoopbackUsers() []string {
 
 // BridgeHostList returns --bridge-hosts as a list.
 func (c Config) BridgeHostList() []string { return list(c.BridgeHosts) }
+
+// PeerScheme begins a URL of --join that names a peer port.
+const PeerScheme = "peer"
 
 // JoinURLs returns --join as a list.
 func (c Config) JoinURLs() []string { return list(c.Join) }

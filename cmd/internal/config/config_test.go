@@ -301,21 +301,6 @@ func TestUnknownKeysOfTheFileAreFaults(t *testing.T) {
 	}
 }
 
-func TestFormerNamesOfSettingsStillWork(t *testing.T) {
-	for name, c := range map[string]struct {
-		args, environ []string
-		file          string
-	}{
-		"a flag":     {args: []string{"--prometheus", ":15692"}},
-		"a variable": {environ: []string{"UNDERSTUDY_PROMETHEUS=:15692"}},
-		"a key":      {file: "prometheus: :15692\n"},
-	} {
-		if got, err := load(t, c.args, c.file, c.environ...); err != nil || got.Metrics != ":15692" {
-			t.Errorf("%s: %q, %v", name, got.Metrics, err)
-		}
-	}
-}
-
 func TestUnknownVariablesAreLeftAlone(t *testing.T) {
 	if _, err := load(t, nil, "", "UNDERSTUDY_SERVICE_HOST=10.0.0.1", "UNDERSTUDY_PORT=tcp://x"); err != nil {
 		t.Error(err)
@@ -479,6 +464,22 @@ func TestAFaultOfASettingsFileNamesItsLine(t *testing.T) {
 	for _, want := range []string{`no such setting: default-password, in .*, line 2 `, `has no value in .*, line 4:`} {
 		if err == nil || !regexp.MustCompile(want).MatchString(err.Error()) {
 			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}
+
+func TestOnlyASettingOrRabbitMQsConfigurationBringsAnUnsafeValue(t *testing.T) {
+	const tls = "UNDERSTUDY_AMQPS=:5671 "
+	for environ, want := range map[string][3]string{
+		"":                            {":5672", "post", ReadersTagged},
+		tls:                           {"", "post", ReadersTagged},
+		tls + "UNDERSTUDY_AMQP=:5672": {":5672", "post", ReadersTagged},
+		tls + "SYS_PREFIX=. UNDERSTUDY_RABBITMQ_CONFIG=true":                            {":5672", "get", ReadersAuto},
+		"SYS_PREFIX=. UNDERSTUDY_RABBITMQ_CONFIG=true UNDERSTUDY_REPORT_READERS=tagged": {":5672", "get", ReadersTagged},
+	} {
+		c, err := load(t, nil, "", strings.Fields(environ)...)
+		if got := [3]string{c.AMQP, c.AuthHTTPMethod, c.ReportReaders}; err != nil || got != want {
+			t.Errorf("%s: got %q (%v), want %q", environ, got, err, want)
 		}
 	}
 }

@@ -48,7 +48,7 @@ func (c *Config) bindDeclared(f *pflag.FlagSet) {
 		"how long the primary must be unreachable before the standby takes over, 3s to 10m")
 	f.StringVar(&c.BackupTo, "backup-to", c.BackupTo,
 		"destination of continuous backups: s3://BUCKET/PATH, or a directory that all nodes of both sites share")
-	f.IntVar(&c.BackupKeep, "backup-keep", c.BackupKeep, "number of backups to keep in --backup-to; 0 keeps all")
+	f.IntVar(&c.BackupKeep, "backup-keep", c.BackupKeep, "number of daily backups to keep in --backup-to; 0 keeps all")
 	f.StringVar(&c.BackupEncryptTo, "backup-encrypt-to", c.BackupEncryptTo,
 		"age public keys to which backups are encrypted, or none for plain backups of an encrypted cluster")
 	f.StringVar(&c.BackupS3Endpoint, "backup-s3-endpoint", c.BackupS3Endpoint,
@@ -134,17 +134,17 @@ func (c Config) RestoreTime() time.Time {
 // BackupRecipients returns the setting backup-encrypt-to as a list.
 func (c Config) BackupRecipients() []string { return list(c.BackupEncryptTo) }
 
-// SitesSecret returns the content of sites-secret-file.
-func (c Config) SitesSecret() (string, error) {
+// SitesSecrets returns the one or two secrets in sites-secret-file.
+func (c Config) SitesSecrets() ([]string, error) {
 	const shortest = 32
-	secret, err := passwordIn(c.SitesSecretFile)
-	if secret = strings.TrimSpace(secret); err == nil && len(secret) < shortest {
+	secrets, err := secretsIn(c.SitesSecretFile)
+	if slices.ContainsFunc(secrets, func(secret string) bool { return len(secret) < shortest }) {
 		err = fmt.Errorf("the secret has fewer than %d characters: make one with openssl rand -hex 32", shortest)
 	}
 	if err != nil {
-		return "", Faults{fmt.Errorf("--sites-secret-file: %w", err)}
+		return nil, Faults{fmt.Errorf("--sites-secret-file: %w", err)}
 	}
-	return secret, nil
+	return secrets, nil
 }
 
 func (c Config) checkDeclared(f *Faults) {

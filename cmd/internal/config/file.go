@@ -65,6 +65,9 @@ func readLimited(path string, limit int) (string, error) {
 	if len(raw) > limit {
 		return "", fmt.Errorf("%s has more than %d bytes: check that it is the right file", path, limit)
 	}
+	if err := textfile.Check(raw); err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
 	return string(textfile.Decode(raw)), err
 }
 
@@ -176,14 +179,7 @@ var leadingKey = regexp.MustCompile(`^\s*([\w-]+)\s*:?\s*`)
 // used: it speaks of tokens, and its line number is often off or missing. The line itself is not
 // quoted, because it may hold a password.
 func (l *loader) explain(text string) string {
-	lines := strings.SplitAfter(text, "\n")
-	at := min(len(lines)-1, searchedLines)
-	for ; at > 0; at-- {
-		if _, _, ok := parseMap(strings.Join(lines[:at], "")); ok {
-			break
-		}
-	}
-	line := lines[at]
+	at, line := faultyLine(text)
 	value := ""
 	form := "write each setting as KEY: VALUE, such as node-id: 2"
 	if m := leadingKey.FindStringSubmatch(line); m != nil {
@@ -192,7 +188,19 @@ func (l *loader) explain(text string) string {
 			form = fmt.Sprintf("write %s: and then %s", f.Name, expected(f))
 		}
 	}
-	return fmt.Sprintf("line %d %s; %s", at+1, cause(line, value), form)
+	return fmt.Sprintf("line %d %s; %s", at, cause(line, value), form)
+}
+
+// faultyLine returns the line after the longest beginning of a text that is a YAML map.
+func faultyLine(text string) (number int, line string) {
+	lines := strings.SplitAfter(text, "\n")
+	at := min(len(lines)-1, searchedLines)
+	for ; at > 0; at-- {
+		if _, _, ok := parseMap(strings.Join(lines[:at], "")); ok {
+			break
+		}
+	}
+	return at + 1, lines[at]
 }
 
 var (

@@ -24,8 +24,9 @@ func (c *Config) bindMQTT(f *pflag.FlagSet) {
 	f.StringVar(&c.WebMQTTS, "web-mqtts", c.WebMQTTS,
 		"listen address for MQTT over WebSocket with TLS, or on for :15676 (off by default)")
 	f.StringVar(&c.MQTTVhost, "mqtt-vhost", c.MQTTVhost,
-		"vhost of MQTT clients, unless their user name is VHOST:USER or a global parameter assigns one")
+		"vhost of MQTT clients, unless their user name is VHOST:USER or a global parameter assigns one (default --default-vhost)")
 	f.StringVar(&c.MQTTExchange, "mqtt-exchange", c.MQTTExchange, "topic exchange of MQTT clients; the same on every node")
+	f.BoolVar(&c.MQTTIgnoreRetain, "mqtt-ignore-retain", c.MQTTIgnoreRetain, "deliver MQTT messages with the retain flag, but store none")
 	f.IntVar(&c.MQTTPrefetch, "mqtt-prefetch", c.MQTTPrefetch, "maximum number of unacknowledged deliveries to an MQTT client")
 	f.Int64Var(&c.MQTTSessionExpiryMax, "mqtt-session-expiry-max", c.MQTTSessionExpiryMax,
 		"maximum time that an MQTT session outlives its connection, in seconds or as a duration such as 7d")
@@ -62,7 +63,7 @@ func (c *Config) bindSTOMP(f *pflag.FlagSet) {
 	f.StringVar(&c.WebSTOMP, "web-stomp", c.WebSTOMP, "listen address for STOMP over WebSocket, or on for :15674 (off by default)")
 	f.StringVar(&c.WebSTOMPS, "web-stomps", c.WebSTOMPS,
 		"listen address for STOMP over WebSocket with TLS, or on for :15673 (off by default)")
-	f.StringVar(&c.STOMPVhost, "stomp-vhost", c.STOMPVhost, "vhost of STOMP clients that send no host header")
+	f.StringVar(&c.STOMPVhost, "stomp-vhost", c.STOMPVhost, "vhost of STOMP clients that send no host header (default --default-vhost)")
 	f.StringVar(&c.STOMPTopicExchange, "stomp-topic-exchange", c.STOMPTopicExchange,
 		"exchange of STOMP's /topic destinations; the same on every node")
 	f.BoolVar(&c.STOMPNackRequeue, "stomp-nack-requeue", c.STOMPNackRequeue,
@@ -120,9 +121,9 @@ func (c Config) checkFrontEnds(f *Faults) {
 	checkRange(f, "stomp-frame-bytes-max", c.STOMPFrameBytesMax, 1, MessageBytesMax)
 	checkRange(f, "mqtt-login-timeout", c.MQTTLoginTimeout, 0.001, time.Hour.Seconds())
 	checkRange(f, "stomp-login-timeout", c.STOMPLoginTimeout, 0.001, time.Hour.Seconds())
-	checkName(f, "mqtt-vhost", c.MQTTVhost)
+	checkName(f, "mqtt-vhost", cmp.Or(c.MQTTVhost, "/"))
 	checkName(f, "mqtt-exchange", c.MQTTExchange)
-	checkName(f, "stomp-vhost", c.STOMPVhost)
+	checkName(f, "stomp-vhost", cmp.Or(c.STOMPVhost, "/"))
 	checkName(f, "stomp-topic-exchange", c.STOMPTopicExchange)
 	if c.MQTTQueueType != "classic" && c.MQTTQueueType != "quorum" {
 		f.add("mqtt-queue-type", "%q is not a queue type for sessions: expected classic or quorum", c.MQTTQueueType)
@@ -188,7 +189,7 @@ func (c Config) Origins() (origins []string) {
 func (c Config) MQTTOptions() *endpoint.MQTTOptions {
 	return &endpoint.MQTTOptions{
 		Logins:           impliedLogins(c.MQTTCertLogin, c.MQTTAnonymousUser, c.MQTTAnonymousPass),
-		Vhost:            c.MQTTVhost,
+		Vhost:            cmp.Or(c.MQTTVhost, c.DefaultVhost),
 		Exchange:         c.MQTTExchange,
 		Prefetch:         uint16(c.MQTTPrefetch),
 		SessionExpiryMax: time.Duration(c.MQTTSessionExpiryMax) * time.Second,
@@ -197,6 +198,7 @@ func (c Config) MQTTOptions() *endpoint.MQTTOptions {
 		ConnectBytesMax:  int(c.MQTTConnectBytesMax),
 		PacketBytesMax:   int(c.MQTTPacketBytesMax),
 		KeepUnauthorized: c.MQTTKeepUnauthorized,
+		IgnoreRetain:     c.MQTTIgnoreRetain,
 		IgnoreColons:     c.MQTTIgnoreColons,
 	}
 }
@@ -205,7 +207,7 @@ func (c Config) MQTTOptions() *endpoint.MQTTOptions {
 func (c Config) STOMPOptions() *endpoint.STOMPOptions {
 	return &endpoint.STOMPOptions{
 		Logins:          impliedLogins(c.STOMPCertLogin, c.STOMPAnonymousUser, c.STOMPAnonymousPass),
-		Vhost:           c.STOMPVhost,
+		Vhost:           cmp.Or(c.STOMPVhost, c.DefaultVhost),
 		TopicExchange:   c.STOMPTopicExchange,
 		NackRequeue:     c.STOMPNackRequeue,
 		ImplicitConnect: c.STOMPImplicitConnect,

@@ -99,7 +99,8 @@ var kinds = map[string]kind{
 
 // kindName returns the name of a setting's kind.
 func kindName(f *pflag.Flag) string {
-	return cmp.Or(taggedKinds()[f.Name], f.Value.Type())
+	plain := f.Value.Type()
+	return cmp.Or(taggedKinds()[f.Name], plain)
 }
 
 // taggedKinds returns the `as` tags of Config by the names of their settings.

@@ -235,6 +235,7 @@ func TestADoubtfulValueIsKeptAndNamedInAWarning(t *testing.T) {
 		{"node-id", "010", "octal number 8"},
 		{"default-pass-file", secretFile("hush \n"), "trailing space"},
 		{"default-pass-file", secretFile("hush # old\n"), "comment"},
+		{"peer-secret-file", secretFile("'hush-hush-hush-hush'\n"), "in quotes"},
 		{"default-pass-file", secretFile("${PASS}\n"), "${PASS}"},
 		{"default-pass-file", secretFile("hush\r\n\r\n"), ""},
 		{"link-token-file", secretFile("# a\nhush # b\n"), "line 2"},

@@ -21,14 +21,13 @@ import (
 )
 
 // reloadable lists the settings that a running node can change. Package node puts them into force.
-var reloadable = append(strings.Fields(`log-level memory-high memory-high-bytes disk-free-min backup-age-max connections-max
-	consumer-timeout-seconds session-expiry-max sessions-per-user-max drain-seconds trace traces-per-second-max
-	parked-sessions-per-user-max mqtt-wills-per-user-max mqtt-will-bytes-per-user-max mqtt-retained-per-user-max
-	mqtt-retained-bytes-per-user-max quorum-delivery-limit quorum-nack-counts quorum-requeue-to-back quorum-timeout-releases
-	history-hours history-bytes site-name`), negotiated...)
+var reloadable = slices.Concat(ruleNames, strings.Fields(`log-level memory-high memory-high-bytes disk-free-min backup-age-max
+	connections-max drain-seconds trace traces-per-second-max history-bytes site-name
+	channel-max frame-max heartbeat-seconds`))
 
 // negotiated lists the settings that a connection keeps from its start.
-var negotiated = strings.Fields("max-message-bytes channel-max frame-max heartbeat-seconds")
+var negotiated = strings.Fields(`max-message-bytes mqtt-packet-bytes-max mqtt-session-expiry-max mqtt-ignore-retain mqtt-queue-type
+	stomp-nack-requeue channel-max frame-max heartbeat-seconds`)
 
 // Reloadable reports whether a setting can change without a restart.
 func Reloadable(name string) bool { return slices.Contains(reloadable, name) }
@@ -42,17 +41,23 @@ func (c Config) Level() (level slog.Level) {
 // Live has the settings of a running process, and reloads them. It is safe for concurrent use.
 type Live struct {
 	load func() (Settings, error)
-	mu   sync.Mutex // held during a reload
+	mu   sync.Mutex // held during a change
 	now  atomic.Pointer[running]
 }
 
 // running is an immutable state of a Live.
 type running struct {
-	Settings
-	restart []api.SettingChange
+	Settings // the node's own
+	restart  []api.SettingChange
+
+	// withRules sets these fields.
+	stored, own Rules
+	chosen      map[string]bool // the rules that have a value from either
+	inForce     Config
 }
 
-var errNoFile = errors.New("the node has no settings file, and its flags and environment cannot change: restart it with --config FILE")
+// ErrNoFile is the error of a reload without a settings file.
+var ErrNoFile = errors.New("the node has no settings file, and its flags and environment cannot change: restart it with --config FILE")
 
 // Fixed returns a Live for a node without a settings file.
 func Fixed(c Config) *Live { return NewLive(Settings{Config: c}, nil, "", nil) }
@@ -61,7 +66,7 @@ func Fixed(c Config) *Live { return NewLive(Settings{Config: c}, nil, "", nil) }
 func NewLive(first Settings, flags *pflag.FlagSet, path string, environ []string) *Live {
 	l := &Live{load: func() (Settings, error) {
 		if path == "" && first.RabbitMQ.Translated == nil {
-			return Settings{}, errNoFile
+			return Settings{}, ErrNoFile
 		}
 		if info, err := os.Stat(path); err == nil && !info.IsDir() && !info.Mode().IsRegular() {
 			return Settings{}, fmt.Errorf(
@@ -69,16 +74,16 @@ func NewLive(first Settings, flags *pflag.FlagSet, path string, environ []string
 		}
 		return Load(flags, path, environ)
 	}}
-	l.now.Store(&running{Settings: first})
+	l.now.Store(running{Settings: first}.withRules(nil))
 	return l
 }
 
 // Now returns the settings that are in force. The caller must not change them.
-func (l *Live) Now() *Config { return &l.now.Load().Config }
+func (l *Live) Now() *Config { return &l.now.Load().inForce }
 
-// Updated returns c with the current values of the reloadable settings.
+// Updated returns c with this node's own current values of the reloadable settings.
 func (l *Live) Updated(c Config) Config {
-	now := l.Now().settings()
+	now := l.now.Load().settings()
 	for i, s := range c.settings() {
 		if Reloadable(s.name) {
 			s.value.Set(now[i].value)
@@ -87,13 +92,18 @@ func (l *Live) Updated(c Config) Config {
 	return c
 }
 
+// Restart returns the changes that await a restart.
+func (l *Live) Restart() []api.SettingChange { return l.now.Load().restart }
+
 // Show returns the settings that are in force, and the changes that await a restart.
 func (l *Live) Show() (all []api.Setting, restart []api.SettingChange) {
 	now := l.now.Load()
-	for _, s := range now.settings() {
+	for _, s := range now.inForce.settings() {
 		origin := api.OriginDefault
 		if value, ok := now.given[s.name]; ok {
 			origin = cmp.Or(value.origin, "--"+s.name)
+		} else if _, own := now.own[s.name]; !own && now.chosen[s.name] {
+			origin = "the parameter " + api.RulesParameter
 		}
 		all = append(all, api.Setting{Name: s.name, Value: s.shown(), Origin: origin, Reloadable: Reloadable(s.name)})
 	}
@@ -115,6 +125,13 @@ func (l *Live) Reload(dryRun bool, apply func(before, after *Config)) (api.Reloa
 		return api.Reloaded{}, err
 	}
 	after, result := before.merge(&loaded)
+	after = after.withRules(before.stored)
+	for _, name := range slices.Sorted(maps.Keys(before.own)) {
+		if _, isSet := after.own[name]; !isSet && after.chosen[name] {
+			result.Changed = slices.DeleteFunc(result.Changed, func(c api.SettingChange) bool { return c.Name == name })
+			result.Notes = append(result.Notes, name+" is no longer set, so the cluster's stored value applies: set it to change it")
+		}
+	}
 	result.Notes = slices.Concat(result.Notes, notes, loaded.overridden)
 	for _, warning := range loaded.warnings {
 		if !slices.Contains(before.warnings, warning) {
@@ -123,7 +140,7 @@ func (l *Live) Reload(dryRun bool, apply func(before, after *Config)) (api.Reloa
 	}
 	if !dryRun {
 		l.now.Store(after)
-		apply(&before.Config, &after.Config)
+		apply(&before.inForce, &after.inForce)
 	}
 	return result, nil
 }

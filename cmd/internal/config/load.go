@@ -27,7 +27,6 @@ func Flags(f *pflag.FlagSet) {
 	typed := pflag.NewFlagSet("", pflag.ContinueOnError)
 	typed.SortFlags = false
 	c.bind(typed)
-	f.SetNormalizeFunc(typed.GetNormalizeFunc())
 	typed.VisitAll(func(flag *pflag.Flag) {
 		flag.Value = &recorded{flag.Value.Type(), flag.DefValue}
 		f.AddFlag(flag)
@@ -85,7 +84,25 @@ func Load(flags *pflag.FlagSet, path string, environ []string) (Settings, error)
 	if len(l.faults) > 0 {
 		return Settings{}, l.faults
 	}
+	l.adaptDefaults(&c)
 	return Settings{c, l.given, l.warnings, append(l.overridden(inFile), l.overriddenInRabbitMQ(c.RabbitMQ)...)}, nil
+}
+
+// adaptDefaults sets the defaults that depend on other settings. RabbitMQ's configuration brings RabbitMQ's defaults,
+// which are less safe.
+func (l *loader) adaptDefaults(c *Config) {
+	set := func(name string, field *string, value string) {
+		if _, isGiven := l.given[name]; !isGiven {
+			*field = value
+		}
+	}
+	switch {
+	case c.RabbitMQ.Translated != nil:
+		set("auth-http-method", &c.AuthHTTPMethod, "get")
+		set("report-readers", &c.ReportReaders, ReadersAuto)
+	case c.AMQPS != "":
+		set("amqp", &c.AMQP, "")
+	}
 }
 
 // Validate is Config.Validate with the file and line, or the variable, of each faulty value.

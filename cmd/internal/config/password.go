@@ -1,11 +1,11 @@
 package config
 
 import (
-	"errors"
 	"fmt"
-	"slices"
+	"regexp"
 	"strings"
-	"unicode/utf8"
+
+	"github.com/understudy-mq/understudy/internal/secretfile"
 )
 
 // guest is the only user with a default password. That password is public, so by default guest may
@@ -43,26 +43,37 @@ func (c Config) Password() (string, error) {
 	return "", f
 }
 
-// passwordIn reads a file that holds only a password. Blank lines are ignored; spaces in the
-// password's own line are part of it.
+// secretsIn reads a file with a shared secret, and during a rotation a second one. The node proves the first, and accepts both.
+func secretsIn(path string) (secrets []string, err error) {
+	text, err := readLimited(path, passwordBytesMax)
+	if err != nil {
+		return nil, err
+	}
+	parts := []string{text}
+	if first, rest, _ := strings.Cut(strings.TrimSpace(text), "\n"); rest != "" && !hasComment.MatchString(text) {
+		parts = []string{first, rest}
+	}
+	for _, part := range parts {
+		secret, err := secretfile.Password([]byte(part))
+		if err != nil {
+			return nil, fmt.Errorf("%s %w", path, err)
+		}
+		secrets = append(secrets, strings.TrimSpace(secret))
+	}
+	return secrets, nil
+}
+
+// hasComment matches a text with a comment line, which must not pass for a second secret.
+var hasComment = regexp.MustCompile(`(?m)^\s*#`)
+
+// passwordIn reads a file that holds only a password.
 func passwordIn(path string) (string, error) {
 	text, err := readLimited(path, passwordBytesMax)
 	if err != nil {
 		return "", err
 	}
-	lines := strings.FieldsFunc(text, func(r rune) bool { return r == '\n' })
-	if len(lines) > 1 {
-		lines = slices.DeleteFunc(lines, func(line string) bool { return strings.TrimSpace(line) == "" })
+	if text, err = secretfile.Password([]byte(text)); err != nil {
+		return "", fmt.Errorf("%s %w", path, err)
 	}
-	switch {
-	case !utf8.ValidString(text):
-		err = errors.New("is not UTF-8: save it with that encoding")
-	case len(lines) > 1:
-		err = errors.New("has several lines: it must hold only the password, without comments")
-	case len(lines) == 0:
-		err = errors.New("is empty: write the password into it")
-	default:
-		return lines[0], nil
-	}
-	return "", fmt.Errorf("%s %w", path, err)
+	return text, nil
 }

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -9,6 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/understudy-mq/understudy/cmd/internal/config/rabbitkeys"
 	"github.com/understudy-mq/understudy/cmd/internal/text/rabbitfile"
 	"github.com/understudy-mq/understudy/internal/peersecret"
 )
@@ -21,11 +21,12 @@ const (
 func (c *Config) bindPeerSecret(f *pflag.FlagSet) {
 	f.StringVar(&c.PeerSecret, peerSecretKey, c.PeerSecret,
 		"secret with which the nodes authenticate each other and encrypt their traffic; as a flag it is visible to other users of this host")
-	f.StringVar(&c.PeerSecretFile, "peer-secret-file", c.PeerSecretFile, "file with the secret of --peer-secret")
+	f.StringVar(&c.PeerSecretFile, "peer-secret-file", c.PeerSecretFile,
+		"file with the secret of --peer-secret; during a rotation, a second line has another that is accepted")
 	f.StringVar(&c.PeerSecretAlternate, alternateSecretKey, c.PeerSecretAlternate,
 		"second secret that is accepted from other nodes, while the secret is changed")
 	f.BoolVar(&c.PeerSecretOptional, "peer-secret-optional", c.PeerSecretOptional,
-		"also connect to nodes without the secret, and without TLS, while a running cluster introduces one")
+		"trust every caller of the peer port, and connect without TLS to nodes without the secret, as while a running cluster introduces one")
 }
 
 func (c Config) hasPeerSecret() bool { return c.PeerSecret != "" || c.PeerSecretFile != "" }
@@ -39,6 +40,20 @@ func (c Config) checkPeerSecret(f *Faults) {
 	}
 }
 
+// OpenPeerPort returns Faults if other hosts can reach the peer port, nothing protects it, and nobody has chosen that.
+func (c Config) OpenPeerPort() error {
+	// RabbitMQ's configuration has its own refusal, and its own way to ignore it.
+	missingCookie := slices.ContainsFunc(slices.Concat(c.RabbitMQ.Findings(), c.RabbitMQ.Overridden()),
+		func(f rabbitkeys.Finding) bool { return f.Key == rabbitfile.Cookie })
+	if loopback(c.Peer) || c.hasPeerSecret() || c.PeerTLSCert != "" || c.PeerSecretOptional || missingCookie {
+		return nil
+	}
+	var f Faults
+	f.add("peer", "%q would give all messages to any host that reaches it: give all nodes the same --peer-secret-file, with the "+
+		"output of openssl rand -hex 32, or --peer-tls-cert. If the running nodes have neither, set --peer-secret-optional", c.Peer)
+	return f
+}
+
 // PeerSecrets returns the secret that the node proves to its peers, and then the alternate one. It
 // returns nil if the node has no secret. Spaces around a secret are removed, so that a file and a
 // variable give the same one.
@@ -46,18 +61,20 @@ func (c Config) PeerSecrets() ([]string, error) {
 	if !c.hasPeerSecret() {
 		return nil, nil
 	}
-	secret := c.PeerSecret
+	secrets := []string{strings.TrimSpace(c.PeerSecret)}
 	if c.PeerSecretFile != "" {
 		var err error
-		if secret, err = passwordIn(c.PeerSecretFile); err != nil {
+		if secrets, err = secretsIn(c.PeerSecretFile); err != nil {
 			return nil, Faults{fmt.Errorf("--peer-secret-file: %w", err)}
 		}
 	}
-	secrets := []string{strings.TrimSpace(secret)}
-	if c.PeerSecretAlternate != "" {
-		secrets = append(secrets, strings.TrimSpace(c.PeerSecretAlternate))
+	if c.PeerSecretAlternate == "" {
+		return secrets, nil
 	}
-	return secrets, nil
+	if len(secrets) > 1 {
+		return nil, Faults{fault{key: alternateSecretKey, text: "cannot be combined with two secrets in --peer-secret-file: remove one"}}
+	}
+	return append(secrets, strings.TrimSpace(c.PeerSecretAlternate)), nil
 }
 
 // RequiresPeerSecret reports whether the node refuses peers without the secret. readsCookie
@@ -82,8 +99,16 @@ func FindCookie(getenv func(string) string) string {
 	for _, name := range []string{"HOME", "XDG_CONFIG_HOME", "SYS_PREFIX"} {
 		environ = append(environ, name+"="+getenv(name))
 	}
-	secret := cmp.Or(getenv("UNDERSTUDY_PEER_SECRET"), getenv("RABBITMQ_ERLANG_COOKIE"), getenv("RABBITMQ_ERL_COOKIE"),
-		rabbitfile.CookieIn(getenv("RABBITMQ_CTL_ERL_ARGS")+" "+getenv("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS")))
+	secret := getenv("UNDERSTUDY_PEER_SECRET")
+	if secret == "" {
+		secret = getenv("RABBITMQ_ERLANG_COOKIE")
+	}
+	if secret == "" {
+		secret = getenv("RABBITMQ_ERL_COOKIE")
+	}
+	if secret == "" {
+		secret = rabbitfile.CookieIn(getenv("RABBITMQ_CTL_ERL_ARGS") + " " + getenv("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS"))
+	}
 	files := []string{getenv("UNDERSTUDY_PEER_SECRET_FILE"), getenv("RABBITMQ_ERLANG_COOKIE_FILE"), getenv("RABBITMQ_ERL_COOKIE_FILE")}
 	for _, dir := range homes(environ) {
 		files = append(files, filepath.Join(dir, ".erlang.cookie"))
@@ -93,5 +118,6 @@ func FindCookie(getenv func(string) string) string {
 			secret, _ = ReadFile(file) // the caller reports a missing cookie
 		}
 	}
-	return strings.TrimSpace(secret)
+	first, _, _ := strings.Cut(strings.TrimSpace(secret), "\n") // a file has two secrets during a rotation
+	return strings.TrimSpace(first)
 }

@@ -56,3 +56,21 @@ func TestOnlyACookieIsOptionalInTheDataOfAnOlderVersion(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAChoiceLeavesThePeerPortOpen(t *testing.T) {
+	const cluster = "SYS_PREFIX=. UNDERSTUDY_PEER=n1:7400 "
+	for environ, refused := range map[string]bool{
+		"UNDERSTUDY_PEER=127.0.0.2:7400": false,
+		"UNDERSTUDY_PEER=:7400":          true,
+		cluster:                          true,
+		cluster + "UNDERSTUDY_RABBITMQ_CONFIG=true":       true,
+		cluster + "UNDERSTUDY_PEER_SECRET=a":              false,
+		cluster + "UNDERSTUDY_PEER_SECRET_OPTIONAL=true":  false,
+		cluster + "UNDERSTUDY_PEER_SECRET_OPTIONAL=false": true,
+		cluster + "UNDERSTUDY_PEER_TLS_CERT=a":            false,
+	} {
+		if c, err := load(t, nil, "", strings.Fields(environ)...); err != nil || (c.OpenPeerPort() != nil) != refused {
+			t.Errorf("%s: error %v, refusal %v", environ, err, c.OpenPeerPort())
+		}
+	}
+}

@@ -33,9 +33,10 @@ var ceilings = map[string]int64{
 	"channel-max":       math.MaxUint16,
 	"heartbeat-seconds": math.MaxUint16,
 
-	"consumer-timeout-seconds": 3650 * 24 * 3600,
-	"handshake-timeout":        handshakeSecondsMax,
-	"tls-handshake-timeout":    handshakeSecondsMax,
+	"default-consumer-prefetch": math.MaxUint16,
+	"consumer-timeout-seconds":  consumerTimeoutMax,
+	"handshake-timeout":         handshakeSecondsMax,
+	"tls-handshake-timeout":     handshakeSecondsMax,
 
 	"mqtt-prefetch":           math.MaxUint16,
 	"mqtt-session-expiry-max": math.MaxUint32,
@@ -188,7 +189,10 @@ func translate(places rabbitfile.Places, environ []string, n rabbitkeys.Node) (*
 // rabbitMQ fills the settings that were not given from RabbitMQ's configuration, if that is to be
 // read, and looks for RabbitMQ's data.
 func (l *loader) rabbitMQ(environ []string) (s Switch, err error) {
-	data := cmp.Or(l.given["data"].text, Default().Data)
+	data := l.given["data"].text
+	if data == "" {
+		data = Default().Data
+	}
 	volumes := []string{data, filepath.Dir(data)}
 	usual, _ := units.Switch(l.given["rabbitmq-config"].text)
 	if usual || lookupEnv(environ, ImageVariable) != "" {

@@ -170,8 +170,11 @@ func (c Config) checkMembers(f *Faults) {
 	}
 	for _, u := range c.JoinURLs() {
 		p, err := url.Parse(u)
-		if err != nil || p.Host == "" || (p.Scheme != "http" && p.Scheme != "https") {
-			f.add("join", "%q is not the URL of an admin port, such as http://10.0.0.1:15672", u)
+		switch {
+		case err != nil || p.Host == "" || (p.Scheme != "http" && p.Scheme != "https" && (p.Scheme != PeerScheme || p.Port() == "")):
+			f.add("join", "%q is not the URL of an admin port, such as http://10.0.0.1:15672, nor one such as peer://10.0.0.1:7400", u)
+		case p.Scheme == PeerScheme && !c.hasPeerSecret() && c.PeerTLSCert == "":
+			f.add("join", "%s needs the cluster's --peer-secret-file or --peer-tls-cert", u)
 		}
 	}
 	if c.Join != "" && checkAddress(c.Peer, true) != nil {
@@ -330,9 +333,10 @@ func (c Config) checkLimits(f *Faults) {
 	if _, err := alarm.ParseFloors(c.DiskFreeMin); err != nil {
 		f.add("disk-free-min", "%v", err)
 	}
-	if !(c.ConsumerTimeoutSeconds >= 0 && c.ConsumerTimeoutSeconds <= 3650*24*3600) {
+	if !(c.ConsumerTimeoutSeconds >= 0 && c.ConsumerTimeoutSeconds <= consumerTimeoutMax) {
 		f.add("consumer-timeout-seconds", "%v seconds is out of range: expected up to 3650d, or 0 for no limit", c.ConsumerTimeoutSeconds)
 	}
+	checkRange(f, "default-consumer-prefetch", c.DefaultConsumerPrefetch, 0, math.MaxUint16)
 	checkRange(f, "quorum-delivery-limit", c.QuorumDeliveryLimit, -1, math.MaxUint16-1) // a message counts its failures in 16 bits
 	if c.SessionExpiryMax < 1 || c.SessionExpiryMax > math.MaxUint32 {
 		f.add("session-expiry-max", "%d is out of range: expected 1 to %d seconds", c.SessionExpiryMax, uint32(math.MaxUint32))

@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"github.com/understudy-mq/understudy/internal/secretfile"
 )
 
 var (
@@ -15,6 +18,10 @@ var (
 	quoted      = regexp.MustCompile(`^(".*"|'.*')$`)
 	octal       = regexp.MustCompile(`^0+[1-7][0-7]+$`)
 	comment     = regexp.MustCompile(`^#\s|\s#`)
+
+	// The names of the flags whose files hold secrets.
+	passwordFile = regexp.MustCompile(`^(default-pass|ldap-bind-password|.*-secret)-file$`)
+	tokenFile    = regexp.MustCompile(`-(token|credentials)-file$`)
 )
 
 // unexpanded returns a warning if a text seems to contain a variable, such as ${NAME}, that was
@@ -67,19 +74,9 @@ func doubtsOf(f *pflag.Flag, text string) []string {
 // not what its writer meant. No line holds a password or a token.
 func (s Settings) Warnings() []string {
 	all := append([]string(nil), s.warnings...)
-	if regular(s.DefaultPassFile) {
-		password, _ := passwordIn(s.DefaultPassFile) // Password reports the error
-		for _, note := range SecretWarnings(password) {
-			all = append(all, fmt.Sprintf("--default-pass-file: %s (%s)", note, s.DefaultPassFile))
-		}
-	}
 	known := pflag.NewFlagSet("", pflag.ContinueOnError)
 	s.bind(known)
-	known.VisitAll(func(f *pflag.Flag) {
-		if kindName(f) == "tokens" {
-			all = append(all, TokenWarnings(f.Name, f.Value.String())...)
-		}
-	})
+	known.VisitAll(func(f *pflag.Flag) { all = append(all, SecretFileWarnings(f)...) })
 	return all
 }
 
@@ -99,17 +96,26 @@ func SecretWarnings(secret string) []string {
 	return all
 }
 
-// TokenWarnings returns warnings about likely mistakes in the tokens in the file that a flag names.
-func TokenWarnings(flag, path string) (all []string) {
-	if !regular(path) {
+// SecretFileWarnings returns warnings about likely mistakes in the file that a flag names, if that holds
+// passwords, tokens or a login.
+func SecretFileWarnings(f *pflag.Flag) (all []string) {
+	path, isPassword := f.Value.String(), passwordFile.MatchString(f.Name)
+	if !(isPassword || tokenFile.MatchString(f.Name)) || !regular(path) {
 		return nil
 	}
-	text, _ := readLimited(path, fileBytesMax) // the link reports the error
+	text, _ := readLimited(path, fileBytesMax) // its user reports the error
 	for i, line := range strings.Split(text, "\n") {
-		if line = strings.TrimSpace(line); !strings.HasPrefix(line, "#") {
-			for _, note := range SecretWarnings(line) {
-				all = append(all, fmt.Sprintf("--%s: %s (%s, line %d)", flag, note, path, i+1))
-			}
+		notes := SecretWarnings(strings.TrimSpace(line))
+		switch trimmed := strings.TrimSpace(line); {
+		case trimmed == "", !isPassword && trimmed[0] == '#':
+			continue
+		case isPassword:
+			notes = SecretWarnings(line)
+		case !strings.HasPrefix(f.Name, "link-"): // a login, whose quotes and comment are removed
+			notes = slices.DeleteFunc([]string{unexpanded(secretfile.Bare(trimmed), true)}, func(note string) bool { return note == "" })
+		}
+		for _, note := range notes {
+			all = append(all, fmt.Sprintf("--%s: %s (%s, line %d)", f.Name, note, path, i+1))
 		}
 	}
 	return all

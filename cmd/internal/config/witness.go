@@ -3,7 +3,6 @@ package config
 import (
 	"errors"
 	"fmt"
-	"net"
 	"net/url"
 	"regexp"
 	"slices"
@@ -25,35 +24,46 @@ func (c Config) checkWitness(f *Faults) {
 
 // WitnessURL is the parsed setting witness.
 type WitnessURL struct {
-	Kind, Host, Path string
-	Secure           bool
-	Query            url.Values
+	Kind, Path string
+	Hosts      []string // the store's servers, each as HOST or HOST:PORT
+	Secure     bool
+	Query      url.Values
 }
 
 const witnessForms = "use consul://HOST:PORT/PATH, etcd://HOST:PORT/PATH or s3://HOST[:PORT]/BUCKET/PATH, " +
-	"with +http after the scheme for a store without TLS"
+	"with +http after the scheme for a store without TLS, and commas between several HOST:PORT"
 
 var (
 	witnessParameters = map[string][]string{"consul": {"dc"}, "etcd": nil, "s3": {"region"}}
 	plainPath         = regexp.MustCompile(`^\w[\w.-]*(/\w[\w.-]*)*$`)
+	witnessParts      = regexp.MustCompile(`(?s)^([^/]*://)([^/?#]*)(.*)$`)
 )
 
 // ParseWitnessURL returns an error if a URL does not name a witness.
 func ParseWitnessURL(text string) (at WitnessURL, err error) {
-	u, err := url.Parse(text)
 	if strings.Contains(text, "@") { // the text may hold a password, so it is not repeated
 		return at, errors.New("the witness URL must not contain credentials: put them into the file of --witness-token-file")
 	}
-	if err != nil {
-		return at, fmt.Errorf("the witness %q is not a URL: %s", text, witnessForms)
+	var u *url.URL
+	hasNames, hasPorts := true, true
+	for _, single := range splitHosts(text) {
+		if u, err = url.Parse(single); err != nil {
+			return at, fmt.Errorf("the witness %q is not a URL: %s", text, witnessForms)
+		}
+		hasNames = hasNames && u.Hostname() != ""
+		hasPorts = hasPorts && u.Port() != ""
+		if !slices.Contains(at.Hosts, u.Host) {
+			at.Hosts = append(at.Hosts, u.Host)
+		}
 	}
 	kind, plain := strings.CutSuffix(u.Scheme, "+http")
-	at = WitnessURL{Kind: kind, Host: u.Host, Path: strings.Trim(u.Path, "/"), Secure: !plain}
+	at.Kind = kind
+	at.Path = strings.Trim(u.Path, "/")
+	at.Secure = !plain
 	at.Query, err = url.ParseQuery(u.RawQuery)
 	allowed, known := witnessParameters[kind]
-	_, port, _ := net.SplitHostPort(u.Host)
 	switch {
-	case !known, err != nil, u.Hostname() == "", u.Fragment != "", port == "" && kind != "s3":
+	case !known, err != nil, !hasNames, u.Fragment != "", !hasPorts && kind != "s3":
 		return at, fmt.Errorf("the witness %q is not understood: %s", text, witnessForms)
 	case !plainPath.MatchString(at.Path), kind == "s3" && !strings.Contains(at.Path, "/"):
 		return at, fmt.Errorf("the witness %q needs a path of letters, digits, dots and hyphens: %s", text, witnessForms)
@@ -64,4 +74,16 @@ func ParseWitnessURL(text string) (at WitnessURL, err error) {
 		}
 	}
 	return at, nil
+}
+
+// splitHosts returns one URL for each host that a URL lists.
+func splitHosts(text string) (urls []string) {
+	parts := witnessParts.FindStringSubmatch(text)
+	if parts == nil {
+		return []string{text}
+	}
+	for host := range strings.SplitSeq(parts[2], ",") {
+		urls = append(urls, parts[1]+host+parts[3])
+	}
+	return urls
 }

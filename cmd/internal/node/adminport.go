@@ -123,7 +123,7 @@ func (n *Node) openManagement() (err error) {
 		Timeline:   n.timeline,
 		Process:    n.readProcess,
 		Config:     n.cfg,
-		PeerTLS:    n.cfg.PeerTLSCert != "" || n.requiresPeerSecret(),
+		PeerTLS:    n.protectsPeerPort(),
 		WeakSecret: n.cfg.HasWeakPeerSecret(),
 		Settings:   n.settings,
 		Version:    n.o.Version,

@@ -31,7 +31,7 @@ func TestAStandbyPromotedBeforeItHasAUserServesItsData(t *testing.T) {
 			}
 			return standby.groups.Link(groups.System).Position == entry.Origin()
 		})
-		if _, err := standby.site.Promote(t.Context()); err != nil {
+		if _, err := standby.site.ForcePromote(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		c := dial(t, standby)

@@ -169,6 +169,32 @@ func TestAShovelHoldsItsMessagesInOrderWhileTheDestinationIsFullOrDeleted(t *tes
 	})
 }
 
+func TestABridgeThatAwaitsNoConfirmsMissesOnlyTheFullQueue(t *testing.T) {
+	const shovel = `"src-uri":"amqp://","src-predeclared":true,"src-queue":"from","dest-uri":"amqp://",`
+	for name, destination := range map[string]string{
+		"amqp091": `"dest-exchange":"amq.fanout"`,
+		"amqp10":  `"dest-protocol":"amqp10","dest-address":"/exchanges/amq.fanout"`,
+	} {
+		for _, mode := range []string{"on-publish", "no-ack"} {
+			t.Run(name+" "+mode, func(t *testing.T) {
+				simulate(t, func(t *testing.T) {
+					b := benchAt(t, serving(t, settings(t, 1)))
+					b.declare("from", nil)
+					b.declare("full", amqp.Table{"x-max-length": 1, "x-overflow": "reject-publish"})
+					b.declare("other", nil)
+					b.must(b.ch.QueueBind("full", "", "amq.fanout", false, nil))
+					b.must(b.ch.QueueBind("other", "", "amq.fanout", false, nil))
+					b.publish("from", numbered(0, 10)...)
+					definition := fmt.Sprintf(`{"value":{%s%s,"ack-mode":%q}}`, shovel, destination, mode)
+					nodetest.Call(t, b.n, "PUT", "/api/parameters/shovel/%2F/s", definition, 201)
+					b.expect("other", numbered(0, 10)...)
+					b.expect("full", "0")
+				})
+			})
+		}
+	}
+}
+
 func TestAShovelHoldsItsMessagesWhileTheDestinationIsDown(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := nodetest.Together(t, 1)[0]

@@ -32,6 +32,8 @@ func (n *Node) openBridges() error {
 		Cluster: n.ClusterID,
 		Migrate: func(ctx context.Context, job bridge.MigrationJob) error { return n.migrations.Run(ctx, job) },
 		Logger:  n.log,
+
+		Predeclared: n.cfg.ShovelPredeclared,
 	})
 	return nil
 }

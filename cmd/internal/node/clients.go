@@ -63,7 +63,7 @@ func (n *Node) openClients() error {
 			Identify:        n.logins.Password,
 			Refresh:         n.logins.Refresh,
 			Certified:       n.certificateLogin(),
-			MaxMessageBytes: uint64(n.cfg.MaxMessageBytes),
+			MaxMessageBytes: uint64(n.o.Live.Now().MaxMessageBytes),
 			Tuning:          n.cfg.Tuning(),
 			ReceivedTime:    n.cfg.Timestamps() != session.TimestampsOff,
 			Flow:            n.broker.Flow(),
@@ -85,14 +85,18 @@ func (n *Node) openClients() error {
 			Announce:     n.announcer.ToQueue,
 			Occupied:     holders.Occupied,
 			OccupiedWait: occupancy.WaitMax,
-			LookFor:      func(failed func(error)) endpoint.Look { return n.lookups.ForConnection(n.fragments, failed) },
+			DefaultVhost: n.cfg.DefaultVhost,
 			API:          relayAPI(&n.adminHandler, n.accounts),
 			Watcher:      clientWatcher{n.reports, n.site.Visitors()},
 			Reached:      n.site.Visitors().Reported,
+			Pass:         n.site.Visitors().Pass,
 			Delivered:    delivered,
 			Streamed:     streamed,
 			Context:      injected,
 			TraceID:      tracing.ID,
+			LookFor: func(input func() uint64, failed func(error)) endpoint.Look {
+				return n.lookups.ForConnection(n.fragments, input, failed)
+			},
 		},
 		Balancers:      listener.NewBalancers(balancers, n.log),
 		Runnable:       n.o.Runnable,
@@ -119,6 +123,7 @@ func (w clientWatcher) Closed(c endpoint.Info) {
 
 // serveClients starts to accept client connections. Earlier ones have waited in the accept queue.
 func (n *Node) serveClients() {
+	n.settings.AdoptRules() // a connection keeps its limits
 	for _, l := range n.listeners {
 		kind, ok := api.ClientPortOf(l.protocol)
 		if !ok {

@@ -96,7 +96,7 @@ func TestASyncConfirmIsAPromiseOfTheStandbyToo(t *testing.T) {
 		mustConfirm(t, c)
 		follows(t, source, standby)
 		stop(t, source)
-		if _, err := standby.site.Promote(t.Context()); err != nil {
+		if _, err := standby.site.ForcePromote(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		ch = confirming(t, standby) // the promoted cluster has the policy but no standby, and must not block

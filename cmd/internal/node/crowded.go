@@ -39,7 +39,7 @@ func (n *Node) crowdTask() task.Task {
 		}
 		movable := slices.DeleteFunc(n.clients.Endpoints(), func(c *endpoint.Conn) bool {
 			info := c.Info()
-			return !info.HasTicket || time.Since(info.Since) < settledAfter
+			return !info.Exact || time.Since(info.Since) < settledAfter
 		})
 		rand.Shuffle(len(movable), func(i, j int) { movable[i], movable[j] = movable[j], movable[i] })
 		for i, c := range movable[:min(len(movable), len(targets))] {

@@ -25,14 +25,6 @@ const aloneFile = "began-alone"
 // errRoleLost ends an attempt to start whose role no longer fits.
 var errRoleLost = errors.New("the node has to ask the sites again")
 
-func (o *Options) sitesSecret() (*pairing.Secret, error) {
-	text, err := o.Config.SitesSecret()
-	if err != nil {
-		return nil, err
-	}
-	return pairing.NewSecret(text)
-}
-
 // takeRole is findPlace for the setting sites.
 func (n *Node) takeRole() error {
 	c, known := &n.cfg, n.dir.Identity()
@@ -68,13 +60,18 @@ func (n *Node) requireRole() error {
 }
 
 // takeSitesSecret makes the link port answer the nodes of the declared sites.
-func (n *Node) takeSitesSecret() (err error) {
+func (n *Node) takeSitesSecret() error {
 	if n.cfg.Sites == "" {
 		return nil
 	}
-	if n.secret, err = n.o.sitesSecret(); err != nil {
+	texts, err := n.cfg.SitesSecrets()
+	if err != nil {
 		return err
 	}
+	if n.secret, err = pairing.NewSecret(texts); err != nil {
+		return err
+	}
+	n.reloadSecret("sites-secret", texts, n.cfg.SitesSecrets, n.secret.Use)
 	n.keys.UseSecret(n.secret)
 	return n.keys.EnsureKey()
 }
@@ -128,6 +125,9 @@ func (n *Node) unappliedSettings() []api.Problem {
 }
 
 // restoreAsDeclared prepares a restored cluster to take the place of the lost one, whose nodes had the client addresses.
-func (n *Node) restoreAsDeclared(ctx context.Context, clients []string) error {
-	return errors.Join(declared.Forget(ctx, n.groups), n.site.Failover().ClaimFromHosts(ctx, clients))
+// It reports whether the cluster does take that place. One on other hosts may be a copy beside its original.
+func (n *Node) restoreAsDeclared(ctx context.Context, clients []string) (takesOver bool, err error) {
+	err = errors.Join(declared.Forget(ctx, n.groups), n.site.Failover().ClaimFromHosts(ctx, clients))
+	claims := n.cfg.Witness == "" || n.site.Failover().State().Claims
+	return claims && len(clients) > 0 && declared.LastSites(n.groups) == n.cfg.Sites, err
 }

@@ -168,6 +168,9 @@ func (n *Node) inquired() func(context.Context, []byte) []byte {
 		if answer := n.scrub.Answer(question); answer != nil {
 			return answer
 		}
+		if answer := discovery.AnswerJoiner(ctx, question, n.declared, n.protectsPeerPort()); answer != nil {
+			return answer
+		}
 		if n.discovery == nil {
 			return discovery.AnswerLookout(question, n.ClusterID(), n.dir.Identity().Groups)
 		}
@@ -347,7 +350,7 @@ func (m member) CatchUp(ctx context.Context) error {
 	switch {
 	case n.draining.Load() || n.givingWayTo.Load() != nil:
 		return errors.New("it is stopping")
-	case !n.formed.Load() || n.bootstrapping.Load() || n.loader.pending.Load() != nil:
+	case !n.formed.Load() || n.loader.pending.Load() != nil:
 		return errForming
 	}
 	_, err := n.groups.CatchUp(ctx, groups.System)

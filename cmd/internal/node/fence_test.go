@@ -158,7 +158,7 @@ func TestOnlyOneOfTwoStandbysTakesOver(t *testing.T) {
 				ready(t, other)
 				follows(t, n, chosen)
 				follows(t, n, other)
-				nodetest.Call(t, chosen, "POST", "/api/link/"+command, "{}", 200)
+				nodetest.Call(t, chosen, "POST", "/api/link/"+command+"?force=true", "{}", 200)
 				time.Sleep(5 * time.Second)
 				nodetest.Call(t, other, "POST", "/api/link/switchover", "{}", 409)
 				nodetest.Call(t, other, "POST", "/api/link/promote", "", 409)

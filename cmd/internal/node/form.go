@@ -24,18 +24,13 @@ const (
 	proposalPause = 2 * time.Second       // the wait before an unapplied proposal is repeated
 )
 
-// levelTimeout is how long a new cluster waits for all members to report their feature level before
-// it serves clients.
-const levelTimeout = 3 * time.Second
-
 // form waits until the cluster has its id, first vhost and first user, and proposes them where this
 // node leads. It then admits clients.
 func (n *Node) form(ctx context.Context) {
 	tick := time.NewTicker(formInterval)
 	defer tick.Stop()
 	var proposed proposal
-	var since, waiting time.Time
-	n.bootstrapping.Store(!n.groups.IsStandby() && n.groups.Level(groups.System) == 0 && n.levels.Unraised())
+	var waiting time.Time
 	for {
 		var changed <-chan struct{} // obtained before the state is read, so that no change is missed
 		if g, err := n.groups.Raft(proposed.group); err == nil && !proposed.at.IsZero() {
@@ -46,25 +41,21 @@ func (n *Node) form(ctx context.Context) {
 			return
 		}
 		if _, unregistered := n.groups.Unregistered(); n.formed.Load() && !unregistered {
-			n.meetOnce.Do(func() {
-				since = time.Now()
-				close(n.met)
-			})
-			n.bootstrapping.Store(n.levels.Unraised() && time.Since(since) < levelTimeout)
-			if !n.bootstrapping.Load() {
-				n.loadDefinitions(ctx)
-			}
+			n.meetOnce.Do(func() { close(n.met) })
+			n.loadDefinitions(ctx)
 		}
 		err := n.Ready()
 		if (err == nil || errors.Is(err, api.ErrDrained) || errors.Is(err, driver.ErrContested)) && !n.holdsClients() {
 			n.loader.pending.Store(nil) // a standby gets its definitions from the primary
 			n.logIgnoredDefaultUser()
 			n.warnOfOpenGuest()
+			if err == nil {
+				_ = n.settings.SpreadRules(ctx) // for a new cluster's first clients; the task continues after a failure
+			}
 			n.admitClients()
 			return
 		}
 		if n.servesInPart(&waiting) && !n.holdsClients() {
-			n.bootstrapping.Store(false) // it was set before the log was replayed, and would stop all bridges
 			n.admitClients()
 		}
 		switch {
@@ -136,6 +127,9 @@ type proposal struct {
 // missing returns the next command that a forming cluster needs: its kind, its group, and a
 // function that builds it. The commands are idempotent.
 func (n *Node) missing() (kind entry.Kind, group uint64, command func() entry.Command) {
+	if g, found := n.unraised(); found {
+		return entry.KindLevelRaise, g, func() entry.Command { return &entry.LevelRaise{Level: uint8(n.levels.Reads())} }
+	}
 	switch {
 	case n.groups.ClusterID() == "":
 		return entry.KindClusterInit, groups.System, func() entry.Command { return &entry.ClusterInit{ID: uuid.NewString()} }
@@ -143,6 +137,17 @@ func (n *Node) missing() (kind entry.Kind, group uint64, command func() entry.Co
 		return missingVhost(n.groups, n.cfg.DefaultVhost, n.cfg.NewVhostQueueType())
 	}
 	return entry.KindUserPut, groups.System, n.firstUser
+}
+
+// unraised returns a group of a new cluster that is below the newest feature level. Such a cluster has no older
+// version to return to, so it does not wait for its members' reports.
+func (n *Node) unraised() (group uint64, found bool) {
+	if n.groups.ClusterID() != "" {
+		return 0, false
+	}
+	ids := n.groups.All()
+	i := slices.IndexFunc(ids, func(id uint64) bool { return n.groups.Level(id) < n.levels.Reads() })
+	return uint64(max(i, 0)), i >= 0
 }
 
 // firstUser returns the command that creates a new cluster's administrator, with all permissions in
@@ -169,7 +174,8 @@ func (n *Node) propose(last *proposal) {
 		return
 	}
 	g, err := n.groups.Raft(group)
-	if err != nil || g.Status().Leader != n.cfg.NodeID || (kind == last.kind && time.Since(last.at) < proposalPause) {
+	justProposed := kind == last.kind && group == last.group && time.Since(last.at) < proposalPause
+	if err != nil || g.Status().Leader != n.cfg.NodeID || justProposed {
 		return
 	}
 	if kind == entry.KindUserPut && n.noPassword != nil { // an earlier start had a password, but did not get this far

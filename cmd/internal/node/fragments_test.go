@@ -17,7 +17,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/fragments"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups/groupstest"
-	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/coretest"
@@ -532,7 +531,7 @@ func TestAPromotedStandbyHasAllFragments(t *testing.T) {
 		succeed(t, interrupted(t.Context(), source, v, &entry.QueueDeclare{Name: "late"}))
 		follows(t, source, standby)
 		stop(t, source)
-		succeed(t, errorOf(standby.site.Promote(t.Context())))
+		succeed(t, errorOf(standby.site.ForcePromote(t.Context())))
 		eventually(t, "the change is completed", func() bool {
 			return strings.Contains(topologyIn(standby, v.Fragments.Groups()[1]), "queue late")
 		})
@@ -570,21 +569,6 @@ func TestTheNewestTopologyWinsOverTheFirstFragments(t *testing.T) {
 				t.Fatalf("the fragments have\n%s\nand\n%s", a, b)
 			}
 		}
-	})
-}
-
-func TestFragmentsAreRefusedUntilTheUpgradeIsFinished(t *testing.T) {
-	t.Parallel()
-	c := settings(t, 1)
-	dir, err := datadir.Open(nil, c.Data, datadir.Program{Level: 2})
-	succeed(t, err)
-	succeeds(t, dir.Claim(datadir.Identity{NodeID: c.NodeID, Groups: c.Groups}), dir.Close())
-	n := start(t, c)
-	ready(t, n)
-	talk(t, n, []exchange{
-		{"PUT", "/api/vhosts/jobs", `{"fragments":2}`, 409, "finalize the upgrade"},
-		{"POST", "/api/definitions", `{"vhosts":[{"name":"jobs","fragments":2}]}`, 400, "finalize the upgrade"},
-		{"PUT", "/api/vhosts/jobs", `{"fragments":1}`, 201, ""},
 	})
 }
 

@@ -38,7 +38,7 @@ func (n *Node) clientPort(kind api.ClientPort) amqp.Port {
 func (n *Node) adjustMQTT(o *endpoint.Options) {
 	n.logins.Configure(o, amqp.MQTT)
 	o.HandshakeTimeout = time.Duration(n.cfg.MQTTLoginTimeout * float64(time.Second))
-	o.MQTT = n.cfg.MQTTOptions()
+	o.MQTT = n.o.Live.Now().MQTTOptions()
 	o.MQTT.MappedVhost = func(cert *x509.Certificate, local net.Addr) (string, error) {
 		return login.MappedVhost(n.groups.Parameter, cert, n.cfg.TLSLoginFrom, local)
 	}
@@ -47,5 +47,5 @@ func (n *Node) adjustMQTT(o *endpoint.Options) {
 func (n *Node) adjustSTOMP(o *endpoint.Options) {
 	n.logins.Configure(o, amqp.STOMP)
 	o.HandshakeTimeout = time.Duration(n.cfg.STOMPLoginTimeout * float64(time.Second))
-	o.STOMP = n.cfg.STOMPOptions()
+	o.STOMP = n.o.Live.Now().STOMPOptions()
 }

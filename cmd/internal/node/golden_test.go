@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/golden"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
+	"github.com/understudy-mq/understudy/internal/testing/golden"
 )
 
 // This pins the formats of a data directory's files, apart from the log and the store. The identity

@@ -14,9 +14,11 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/discovery"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/internal/peersecret"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/internal/transient"
 )
@@ -35,7 +37,7 @@ const (
 var errLogin = errors.New("--default-user and its password must be those of an administrator of that cluster " +
 	"(guest can log in from localhost only)")
 
-// joining is a new node's request to join a cluster through the admin API.
+// joining is a new node's request to join a cluster through the admin API, or its routes at a peer port.
 type joining struct {
 	cfg            config.Config
 	password       string // the default user's password
@@ -66,6 +68,13 @@ func (n *Node) joining(password string) (*joining, error) {
 	web, err := certs.WebOn(n.o.host(), n.cfg.AdminCA)
 	if err != nil {
 		return nil, fmt.Errorf("--admin-ca: %w", err)
+	}
+	port, err := peerPort(n)
+	if err != nil {
+		return nil, err
+	}
+	if ports, ok := web.Transport.(*http.Transport); ok {
+		ports.RegisterProtocol(config.PeerScheme, discovery.Joiner{Transport: port})
 	}
 	timeout := joinLimit
 	if n.secret != nil { // --join has the link ports of this site, which need no password
@@ -155,9 +164,6 @@ func (j *joining) at(ctx context.Context, base string) (api.Cluster, error) {
 	}
 	self := api.NewMember{ID: j.cfg.NodeID, Address: j.cfg.Peer}
 	if j.cfg.Proxy() {
-		if len(cluster.Members) > 0 && cluster.Members[0].Replicas == nil { // release 0.2.0 does not list replicas
-			return cluster, errors.New("that node runs a release without proxies: upgrade every node, and then run \"understudy upgrade finish\"")
-		}
 		self.Role = api.RoleProxy
 	}
 	for _, m := range cluster.Members {
@@ -191,6 +197,9 @@ func (j *joining) call(ctx context.Context, method, to string, body, into any) e
 	r.Header.Set("Content-Type", contentTypeJSON)
 	r.SetBasicAuth(j.cfg.DefaultUser, j.password)
 	answer, err := j.web.Do(r)
+	if err != nil && r.URL.Scheme == config.PeerScheme && !errors.Is(err, peersecret.ErrMismatch) {
+		return notYet{errors.Unwrap(err)} // a node that is starting, or that waits itself, refuses inquiries
+	}
 	if err != nil {
 		return unanswered(err)
 	}

@@ -81,7 +81,10 @@ func (n *Node) depart() error {
 		return nil
 	}
 	var d departure
-	if err = cmp.Or(err, json.Unmarshal(text, &d)); err != nil {
+	if err != nil {
+		return fmt.Errorf("cannot read %s: %w", n.dir.Path(departureFile), err)
+	}
+	if err = json.Unmarshal(text, &d); err != nil {
 		return fmt.Errorf("cannot read %s: %w", n.dir.Path(departureFile), err)
 	}
 	n.joinAt = d.Through

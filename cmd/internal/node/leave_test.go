@@ -67,7 +67,7 @@ func TestANodeWithAnyKindOfMessageDoesNotLeave(t *testing.T) {
 		},
 	} {
 		groupstest.Run(t, 1, func(t *testing.T, c *groupstest.Cluster) {
-			c.Start(entry.Level)
+			c.Start()
 			c.Nodes[0].Client("user")
 			var encoded []byte
 			for _, cmd := range commands {
@@ -106,7 +106,7 @@ func TestOnlyANewOrProvisionalLoneNodeGivesWay(t *testing.T) {
 		{restarted: true, provisional: true, expectsPeers: true, behind: true}: {discovery.Provisional, false, true},
 	} {
 		groupstest.Run(t, map[bool]int{false: 1, true: 2}[x.peer], func(t *testing.T, c *groupstest.Cluster) {
-			c.Start(entry.Level)
+			c.Start()
 			n := loneNode(t, c.Nodes[0].Set, datadir.Identity{Provisional: x.provisional, Joined: x.joined})
 			n.draining.Store(!x.failed)
 			n.hadPeer.Store(x.hadPeer)
@@ -218,7 +218,7 @@ func TestADepartureMovesDataAsideOnlyOnce(t *testing.T) {
 
 func TestAGroupThatCannotBeReadCountsAsHoldingMessages(t *testing.T) {
 	groupstest.Run(t, 2, func(t *testing.T, c *groupstest.Cluster) {
-		c.Start(entry.Level)
+		c.Start()
 		raft, n := c.Nodes[0].Node(), &Node{groups: c.Nodes[1].Set}
 		groupstest.Must(t, raft.TransferLeader(t.Context(), groupstest.Data, 1))
 		groupstest.Must(t, raft.Change(t.Context(), groupstest.Data, replication.Demote, 2, ""))

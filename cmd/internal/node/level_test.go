@@ -11,7 +11,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 )
@@ -162,26 +161,6 @@ func TestNodesCanBeDowngradedUntilTheUpgradeIsFinished(t *testing.T) {
 		_, err := Start(t.Context(), options(t, all[1]))
 		wantError(t, err, all[1].Data, fmt.Sprintf("(feature level %d)", newest))
 	})
-}
-
-// Release 0.1.0 raises its feature level within a second of its first start. A cluster that was
-// upgraded before then must not be mistaken for a new one.
-func TestAClusterThatNeverRaisedItsLevelCanBeDowngradedToo(t *testing.T) {
-	t.Parallel()
-	c := settings(t, 1)
-	f, err := datadir.Open(nil, c.Data, datadir.Program{Level: 1})
-	if err == nil {
-		err = errors.Join(f.Claim(datadir.Identity{NodeID: c.NodeID, Groups: c.Groups}), f.Close())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	n := start(t, c)
-	ready(t, n)
-	awaits(t, n)
-	if level := n.groups.Level(groups.System); level != 0 {
-		t.Errorf("the feature level is %d", level)
-	}
 }
 
 func TestAStandbyWaitsUntilAllItsMembersReadThePrimarysLevel(t *testing.T) {

@@ -1,14 +1,12 @@
 package node
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
@@ -60,7 +58,7 @@ func closesSoon(c <-chan struct{}) bool {
 	}
 }
 
-// Each vhost comes about while the standby is away.
+// Each vhost comes about while the standby is away, except that only a running standby can be told of a weaker mode.
 func TestTheClustersModeCoversEveryVhost(t *testing.T) {
 	const create = "PUT /api/vhosts/shop {}"
 	const tracing = `PUT /api/policies/shop/t {"pattern":".*","apply-to":"vhost","priority":1,"definition":{"trace":"off"}}`
@@ -76,9 +74,13 @@ func TestTheClustersModeCoversEveryVhost(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T) {
 				from, to := pair(t)
+				from.ReplicationMode = ""
 				n, standby := start(t, from), start(t, to)
 				ready(t, n, standby)
 				change(t, n, setClusterMode)
+				if name == "overridden" {
+					change(t, n, requests...)
+				}
 				time.Sleep(3 * time.Second)
 				nodetest.Stop(t, standby)
 				time.Sleep(3 * time.Second)
@@ -109,6 +111,8 @@ func TestTheClustersModeCoversEveryVhost(t *testing.T) {
 func TestVhostsThatAPolicyOnlySeemsToCoverAreAProblemUntilTheClusterHasAMode(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
+		from.ReplicationMode = ""
+		from.LinkFenceTokenFile = "" // a standby that may only read leaves the cluster without a mode
 		n, standby := start(t, from), start(t, to)
 		ready(t, n, standby)
 		change(t, n, "PUT /api/vhosts/shop {}", "PUT /api/vhosts/logs {}",
@@ -120,9 +124,5 @@ func TestVhostsThatAPolicyOnlySeemsToCoverAreAProblemUntilTheClusterHasAMode(t *
 		eventually(t, "the problem names the vhost", reported)
 		change(t, n, setClusterMode)
 		eventually(t, "the problem ends", func() bool { return !reported() })
-		change(t, standby, "POST /api/link/switchover {}")
-		if modes := standby.site.Modes(t.Context()); !slices.Contains(modes, api.VhostMode{Vhost: "shop", Mode: "sync", InForce: "async"}) {
-			t.Errorf("the new primary, which has no standby yet, reports %+v", modes)
-		}
 	})
 }

@@ -187,7 +187,7 @@ func TestGroupsThatAreAddedAroundAFailoverAreReplicatedFencedAndRejoined(t *test
 		stop(t, former)
 
 		next = start(t, b)
-		_, err := next.site.Promote(t.Context())
+		_, err := next.site.ForcePromote(t.Context())
 		succeed(t, err)
 		if got := nodetest.Take(t, nodetest.InVhost(t, next, "replicated"), "work"); got != "kept" {
 			t.Fatalf("got %q", got)

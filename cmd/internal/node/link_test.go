@@ -22,7 +22,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// pair returns the settings of a single-node primary and of its single-node standby.
+// pair returns the settings of a single-node primary and of its single-node standby. The mode is async.
 func pair(t *testing.T) (source, standby config.Config) {
 	t.Helper()
 	token := filepath.Join(t.TempDir(), "token")
@@ -32,6 +32,7 @@ func pair(t *testing.T) (source, standby config.Config) {
 	source, standby = settings(t, 1), settings(t, 1)
 	source.Link = nodetest.Addresses(t, 1)[0]
 	source.LinkServeTokenFile, source.LinkFenceTokenFile = token, token
+	source.ReplicationMode = "async"
 	standby.Data = filepath.Join(t.TempDir(), "standby")
 	standby.LinkSource = source.Link
 	standby.LinkTokenFile = token
@@ -94,7 +95,7 @@ func TestAPromotedStandbyServesThePrimarysData(t *testing.T) {
 			return !slices.ContainsFunc(standby.site.Link().Groups, func(g api.LinkGroup) bool { return g.CompleteAge == nil })
 		})
 		stop(t, source)
-		p, err := standby.site.Promote(t.Context())
+		p, err := standby.site.ForcePromote(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -110,7 +111,7 @@ func TestAPromotedStandbyServesThePrimarysData(t *testing.T) {
 		if body := take(t, c, "work"); body != "after" {
 			t.Errorf("got %q", body)
 		}
-		if again, err := standby.site.Promote(t.Context()); err != nil || again.At != p.At {
+		if again, err := standby.site.ForcePromote(t.Context()); err != nil || again.At != p.At {
 			t.Errorf("promoted again: %+v, %v", again, err)
 		}
 	})
@@ -146,7 +147,7 @@ func TestAStandbyRefusesClientsAtOpenAndAdmitsThemAfterItsPromotion(t *testing.T
 				t.Errorf("%s on a standby: %v", what, err)
 			}
 		}
-		if _, err := standby.site.Promote(t.Context()); err != nil {
+		if _, err := standby.site.ForcePromote(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		send(t, dial(t, standby), "work", "after")
@@ -171,7 +172,7 @@ func TestOnlyAStandbyIsPromoted(t *testing.T) {
 		from, _ := pair(t)
 		n := start(t, from)
 		ready(t, n)
-		if _, err := n.site.Promote(t.Context()); !errors.As(err, new(api.Conflict)) {
+		if _, err := n.site.ForcePromote(t.Context()); !errors.As(err, new(api.Conflict)) {
 			t.Errorf("promoting a cluster that was never a standby: %v", err)
 		}
 	})
@@ -207,7 +208,7 @@ func TestAPromotedClusterStaysPromotedOverARestart(t *testing.T) {
 		source, standby := start(t, from), start(t, to)
 		ready(t, source, standby)
 		follows(t, source, standby)
-		p, err := standby.site.Promote(t.Context())
+		p, err := standby.site.ForcePromote(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -251,7 +252,7 @@ func TestAFormerSourceIsFencedOnceItCanBeReached(t *testing.T) {
 		follows(t, source, standby)
 		c := dial(t, source)
 		closed := c.NotifyClose(make(chan *amqp.Error, 1))
-		if _, err := standby.site.Promote(t.Context()); err != nil {
+		if _, err := standby.site.ForcePromote(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		wantClosed(t, closed, "another cluster was promoted in this one's place")
@@ -288,7 +289,7 @@ func TestAFormerSourceThatIsAnotherClusterNowIsNotSuspectedToServe(t *testing.T)
 		ready(t, source, standby)
 		follows(t, source, standby)
 		stop(t, source)
-		if _, err := standby.site.Promote(t.Context()); err != nil {
+		if _, err := standby.site.ForcePromote(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		eventually(t, "two clusters may serve", func() bool { return standby.site.Link().SplitBrain })
@@ -432,7 +433,7 @@ func TestAPromotionDuringCatchUpCutsWhereTheStandbyIs(t *testing.T) {
 		standby := start(t, to)
 		home, _ := source.VhostHome("/")
 		eventually(t, "the standby has begun", func() bool { return standby.groups.Link(home.Group).Position.Index > 20 })
-		p, err := standby.site.Promote(t.Context())
+		p, err := standby.site.ForcePromote(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -254,8 +254,7 @@ func (n *Node) loadDefinitions(ctx context.Context) {
 			n.log.Info("definitions are loaded", "path", n.cfg.LoadDefinitions)
 			n.loader.pending.Store(nil)
 			return
-			// a new cluster may only be waiting for its feature level
-		case errors.As(err, new(api.Unavailable)), load.first && n.levels.Unraised():
+		case errors.As(err, new(api.Unavailable)):
 			n.log.Warn("definitions are not loaded yet", "error", err)
 		case load.first:
 			n.o.Fatal(fmt.Errorf("load definitions: %w", err))

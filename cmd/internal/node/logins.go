@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
 	"time"
 
@@ -80,6 +81,9 @@ func (n *Node) newAccounts() *accounts.Service {
 		ReadOnly: n.groups.ReadOnly,
 		Audit:    n.audit.Keep,
 		Events:   n.reports.Hub,
+		OwnsBridges: func(ctx context.Context, user string) bool {
+			return n.management.OwnsBridges(ctx, user) // openManagement creates it
+		},
 	})
 }
 
@@ -90,7 +94,7 @@ func (n *Node) openLogins() error {
 	if err != nil {
 		return err
 	}
-	users := auth.New(auth.Options{Users: n.accounts.Registry()})
+	users := auth.New(auth.Options{Users: n.accounts.Registry(), Former: n.accounts.FormerPassword})
 	n.identities = identity.New(identity.Options{
 		Host: host, Users: users, Keys: keyStore{n.accounts, n.groups}, Directory: directory,
 		HTTP: n.authHTTP, Order: n.cfg.AuthOrder(), Loopback: n.cfg.LoopbackUsers(),

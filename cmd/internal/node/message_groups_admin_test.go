@@ -10,8 +10,6 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/core"
-	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 func TestMessageGroupsAreListedWithKeysAndHoldersAtEveryNode(t *testing.T) {
@@ -89,20 +87,6 @@ func TestMessageGroupsAreRefusedWithAReasonWhereTheyCannotWork(t *testing.T) {
 				{"POST", "/api/definitions/%2F", `{"policies":[` + policy + `]}`, 400, why},
 			})
 		}
-
-		o := options(t, settings(t, 1))
-		o.Newer = feature.MessageGroups.Level() - 1 - entry.Level // the sum with entry.Level wraps around
-		older := startWith(t, o)
-		ready(t, older)
-		refused(older, "%2F", "", "finalize the upgrade")
-
-		// An older level ignores the second argument, so an export must not pass it on.
-		nodetest.Call(t, older, "PUT", "/api/queues/%2F/old", `{"arguments":{"x-message-group-in-flight":2,"x-max-length":5}}`, 201)
-		_, exported := nodetest.Ask(t, older, "/api/definitions/%2F")
-		nodetest.Talk(t, n, []nodetest.Exchange{
-			{"POST", "/api/definitions/%2F", exported, 204, ""},
-			{"GET", "/api/queues/%2F/old", "", 200, `"arguments":{"x-max-length":5}`},
-		})
 	})
 }
 

@@ -60,7 +60,7 @@ func TestAnMQTTSessionBelongsToItsUser(t *testing.T) {
 	})
 }
 
-func TestRevokedPermissionsEndMQTTWillsAndSubscriptions(t *testing.T) {
+func TestRevokedPermissionsEndMQTTWillsAndConnections(t *testing.T) {
 	withMQTT(t, nil, func(t *testing.T, n *Node) {
 		nodetest.NewUser(t, n, "device", ".*", ".*", ".*")
 		watcher := openMQTT(t, n, mqtttest.Options{}).Subscribe("will", 0).Want("SUBACK 00")
@@ -71,12 +71,13 @@ func TestRevokedPermissionsEndMQTTWillsAndSubscriptions(t *testing.T) {
 		c.Want("DISCONNECT 87")
 		watcher.Publish(mqtttest.Message{Topic: "shared", QoS: 1}).Want("PUBACK #1")
 		o.Will = nil
-		c = mqtttest.Dial(t, n, o).Want("CONNACK present 00")
+		mqtttest.Dial(t, n, o).Want("CONNACK 87")
+		o.Persistent = false
+		c = openMQTT(t, n, o).Subscribe("kept", 0).Want("SUBACK 00")
 		watcher.Want("nothing").Publish(mqtttest.Message{Topic: "revoked"}).Publish(mqtttest.Message{Topic: "kept"})
 		c.Want("kept q0")
 		nodetest.Permit(t, n, "device", ".*", ".*", "^amq", 204)
 		c.Want("DISCONNECT 87")
-		mqtttest.Dial(t, n, o).Want("CONNACK 87")
 		openMQTT(t, n, mqtttest.Options{Version: 4, User: "device"}).Subscribe("kept", 0).Want("SUBACK 80", "closed")
 		c = openMQTT(t, n, mqtttest.Options{Version: 4, User: "device"}).Publish(mqtttest.Message{Topic: "kept", QoS: 1})
 		c.Publish(mqtttest.Message{Topic: "other", QoS: 1}).Want("PUBACK #1", "closed")

@@ -11,8 +11,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/mqtttest"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
-	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 const retainedPath = "/api/retained-messages/%2F"
@@ -123,27 +121,6 @@ func TestRetainedMessagesAreDeletedDuringAnAlarm(t *testing.T) {
 		eventually(t, "the alarm is raised", func() bool { return n.alarms.Own() != 0 })
 		time.Sleep(time.Second)
 		nodetest.Talk(t, n, []nodetest.Exchange{retainedStep("DELETE", "?all=true", 200, `"messages":2`)})
-	})
-}
-
-func TestRetainedMessagesAreListedByTheirTopicsBeforeAnUpgradeIsFinalized(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		c := settings(t, 1)
-		c.MQTT = "127.0.0.1:0"
-		before := feature.RetainedDeletion.Level() - 1
-		older := options(t, c)
-		older.Newer -= entry.Level - before // the sum with entry.Level wraps around
-		n := startWith(t, older)
-		ready(t, n)
-		raised(t, before, n)
-		retainTopics(t, n, "fw/1.2", "fw/2/1")
-		wantRetained(t, n, "guest:guest", "fw/+", "fw/1.2")
-		nodetest.Talk(t, n, []nodetest.Exchange{
-			retainedStep("GET", "/content?topic=fw/1.2", 200, `"payload":"x"`),
-			retainedStep("GET", "/content?topic=fw/1/2", 404, "has no retained message"),
-			retainedStep("DELETE", "?all=true&dry-run=true", 200, `"messages":2`),
-			retainedStep("DELETE", "?all=true", 409, "publishing an empty one"),
-		})
 	})
 }
 

@@ -3,7 +3,6 @@ package node
 import (
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -185,7 +184,7 @@ func TestMQTTUnsubscribesFromAnImportedBinding(t *testing.T) {
 	})
 }
 
-func TestMQTTBoundsTheQoS0MessagesOfAnAbsentClient(t *testing.T) {
+func TestMQTTKeepsAllQoS0MessagesOfAnAbsentClient(t *testing.T) {
 	withMQTT(t, nil, func(t *testing.T, n *Node) {
 		openMQTT(t, n, mqtttest.Options{ID: "c", Persistent: true}).Subscribe("t", 0).Want("SUBACK 00").Send(mqtttest.Disconnect,
 			"").Want("closed")
@@ -195,11 +194,8 @@ func TestMQTTBoundsTheQoS0MessagesOfAnAbsentClient(t *testing.T) {
 		}
 		pub.Publish(mqtttest.Message{Topic: "other", QoS: 1}).Want("PUBACK #1")
 		sub := mqtttest.Dial(t, n, mqtttest.Options{ID: "c", Persistent: true}).Want("CONNACK present 00")
-		for i := range 10_000 {
-			sub.Want(fmt.Sprint("t q0 ", i+5))
-		}
-		if _, text := nodetest.Ask(t, n, "/metrics"); !regexp.MustCompile(`dead_lettered_maxlen_total\{.*\} 5\n`).MatchString(text) {
-			t.Error("no metric counts the dropped messages")
+		for i := range 10_005 {
+			sub.Want(fmt.Sprint("t q0 ", i))
 		}
 	})
 }

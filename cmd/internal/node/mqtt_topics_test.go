@@ -3,15 +3,12 @@ package node
 import (
 	"strings"
 	"testing"
-	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/mqtttest"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
-	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/topic"
 )
 
@@ -81,34 +78,5 @@ func TestRealTopicsWidenNoTopicPermission(t *testing.T) {
 		retainTopics(t, n, "d/c.secret")
 		padding := strings.Repeat("x", 300)
 		c.Want("nothing").Publish(mqtttest.Message{Topic: "d/" + padding + "/" + padding, QoS: 1}).Want("PUBACK #1 87")
-	})
-}
-
-func TestMQTTSessionsAndRetainedMessagesGetTheirTopicsInAnUpgrade(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		c := settings(t, 1)
-		c.MQTT = "127.0.0.1:0"
-		before := feature.ExactTopics.Level() - 1
-		older := options(t, c)
-		older.Newer -= entry.Level - before // the sum with entry.Level wraps around
-		n := startWith(t, older)
-		ready(t, n)
-		raised(t, before, n)
-		device := mqtttest.Options{ID: "c", Persistent: true}
-		sub := openMQTT(t, n, device).Subscribe("fw/+", 0).Subscribe("door/+/open", 0).Want("SUBACK 00", "SUBACK 00")
-		retainTopics(t, n, "fw/1.2", "door/7.open")
-		long := strings.Repeat("x", 256)
-		sub.Want("door/7/open q0 x").Subscribe(long, 0).Want("SUBACK 8f").Publish(mqtttest.Message{Topic: long}).Want("DISCONNECT 90")
-		stop(t, n)
-
-		n = start(t, c)
-		ready(t, n)
-		awaits(t, n)
-		wantSuccess(t, n.FinishUpgrade(t.Context()))
-		raised(t, entry.Level, n)
-		time.Sleep(time.Second)
-		retainTopics(t, n, "fw/1/2", "door/8.open", "fw/1.3")
-		sub = mqtttest.Dial(t, n, device).Want("CONNACK present 00", "fw/1.3 q0 x")
-		sub.Subscribe("fw/#", 0).Want("SUBACK 00", "fw/1/2 q0 retained x", "fw/1.2 q0 retained x", "fw/1.3 q0 retained x", "nothing")
 	})
 }

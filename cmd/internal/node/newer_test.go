@@ -50,11 +50,17 @@ func serveLogs(t *testing.T, logs map[uint64]source.Log, identity func() source.
 
 type noNotes struct{}
 
-func (noNotes) Note(string, string, uint64, []wire.Position) {}
-func (noNotes) Hurried(uint64) bool                          { return false }
-func (noNotes) Returned(string)                              {}
-func (noNotes) Done(string)                                  {}
-func (noNotes) Held(string) *wire.Hold                       { return nil }
+func (noNotes) Note(string, string, uint64, []wire.Position)                 {}
+func (noNotes) Hurried(uint64) bool                                          { return false }
+func (noNotes) Returned(string)                                              {}
+func (noNotes) Done(string)                                                  {}
+func (noNotes) CatchingUp(string)                                            {}
+func (noNotes) BackedUp(int64)                                               {}
+func (noNotes) JobReported(*wire.Beat)                                       {}
+func (noNotes) Called(string)                                                {}
+func (noNotes) Reachable(uint64) bool                                        { return true }
+func (noNotes) Diverged(context.Context, string, wire.Divergence, bool) bool { return false }
+func (noNotes) Held(string) *wire.Hold                                       { return nil }
 
 // Applying an entry of an unknown format would stop the node, so replication must not pass such an
 // entry to the group.

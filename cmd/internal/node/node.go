@@ -193,22 +193,23 @@ type Node struct {
 	signIn         *signin.Flow
 
 	peerGuard  *peersecret.Guard // nil without a peer secret
-	password   string            // the password of a new cluster's first user
-	noPassword error             // why password is not set
+	secrets    map[string]*reconfigure.Secret
+	password   string // the password of a new cluster's first user
+	noPassword error  // why password is not set
 
-	loader        *loader
-	unattended    bool // the node joins and becomes a voter without an operator; see findPlace
-	clusterID     atomic.Pointer[string]
-	formed        atomic.Bool // the cluster has its id, the first vhost and the first user, or had them
-	bootstrapping atomic.Bool // the cluster is new and has no feature level yet
-	served        atomic.Bool // this process has served clients as a primary
-	draining      atomic.Bool
-	met           chan struct{} // closed when the cluster is first seen formed
-	meetOnce      sync.Once
-	ready         chan struct{} // closed when clients were first served
-	readyOnce     sync.Once
-	runner        *task.Runner
-	closers       []func(context.Context) error // called in reverse order by close
+	loader     *loader
+	unattended bool // the node joins and becomes a voter without an operator; see findPlace
+	clusterID  atomic.Pointer[string]
+	formed     atomic.Bool // the cluster has its id, the first vhost and the first user, or had them
+
+	served    atomic.Bool // this process has served clients as a primary
+	draining  atomic.Bool
+	met       chan struct{} // closed when the cluster is first seen formed
+	meetOnce  sync.Once
+	ready     chan struct{} // closed when clients were first served
+	readyOnce sync.Once
+	runner    *task.Runner
+	closers   []func(context.Context) error // called in reverse order by close
 }
 
 var errForming = errors.New("cluster is forming")
@@ -241,7 +242,7 @@ func (n *Node) readyIn(ids []uint64) error {
 	if g, missing := n.unserved(ids); missing {
 		return n.notServing(g)
 	}
-	if !n.formed.Load() || n.bootstrapping.Load() {
+	if !n.formed.Load() {
 		return errForming
 	}
 	if full, why := n.groups.Node().ReadOnly(); full {

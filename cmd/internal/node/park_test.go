@@ -64,7 +64,7 @@ func TestAParkedClientIsServedOnceTheStandbyIsPromoted(t *testing.T) {
 		standby := parking(t)
 		answer := dialInBackground(standby)
 		eventually(t, "the client waits", func() bool { return standby.site.Parked() == 1 })
-		if _, err := standby.site.Promote(t.Context()); err != nil {
+		if _, err := standby.site.ForcePromote(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		got := <-answer
@@ -93,7 +93,7 @@ func TestParkedClientsAreBoundedAndFurtherOnesAreRefusedAtOnce(t *testing.T) {
 		wantRefused(t, last)
 		answer := dialInBackground(standby)
 		eventually(t, "the client waits", func() bool { return standby.site.Parked() == parkedMax })
-		if _, err := standby.site.Promote(t.Context()); err != nil {
+		if _, err := standby.site.ForcePromote(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if got := <-answer; got.err != nil {
@@ -132,7 +132,7 @@ func TestAStandbyThatIsStoppedLetsItsParkedClientsGo(t *testing.T) {
 func takenOver(t *testing.T) *Node {
 	t.Helper()
 	n := parking(t)
-	if _, err := n.site.Promote(t.Context()); err != nil {
+	if _, err := n.site.ForcePromote(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "it has served", n.served.Load)

@@ -34,14 +34,12 @@ func (n *Node) openGroups() error {
 	n.streams = streams.NewFetcher(set, n.space, n.log)
 	n.lookups = lookups.New(set, n.readableHome)
 	n.levels = levels.New(levels.Options{
-		Groups:        set,
-		Dir:           n.dir,
-		Logger:        n.log,
-		Reads:         n.o.program().Level,
-		ClusterID:     n.ClusterID,
-		Met:           n.met,
-		Formed:        n.formed.Load,
-		Bootstrapping: n.bootstrapping.Load,
+		Groups:    set,
+		Dir:       n.dir,
+		Logger:    n.log,
+		Reads:     n.o.program().Level,
+		ClusterID: n.ClusterID,
+		Formed:    n.formed.Load,
 	})
 	return n.openStore()
 }
@@ -136,6 +134,9 @@ func (n *Node) newBroker() *session.Broker {
 		IsTopic:        n.lookups.IsTopic,
 		ExchangeType:   n.lookups.ExchangeType,
 		HeldFrom:       n.lookups.HeldFrom,
+		Level:          n.groups.Level,
+		Namesakes:      n.lookups.Namesakes,
+		SessionQueues:  n.lookups.SessionQueues,
 		Presence:       n.lookups.Presence,
 		ExpiryMax:      uint32(n.cfg.SessionExpiryMax),
 		SessionsMax:    uint32(n.cfg.SessionsPerUserMax),
@@ -143,7 +144,6 @@ func (n *Node) newBroker() *session.Broker {
 		Timestamps:     n.cfg.Timestamps(),
 		Trace:          trace,
 		Published:      published,
-		Level:          n.levels.Of,
 		Runnable:       n.o.Runnable,
 		Read: func(group, stream, offset uint64, since int64) session.Reader {
 			return n.readers.Read(group, stream, offset, since) // openSite creates the readers

@@ -75,7 +75,7 @@ func (n *Node) listen() (err error) {
 		if l.address == "" {
 			continue
 		}
-		open, err := n.o.host().Listen("tcp", l.address)
+		open, err := n.open(l)
 		if err != nil {
 			return occupied(l.flag, err)
 		}
@@ -85,6 +85,13 @@ func (n *Node) listen() (err error) {
 		n.listeners = append(n.listeners, port{open, l.protocol})
 	}
 	return nil
+}
+
+func (n *Node) open(p wantedPort) (net.Listener, error) {
+	if p.protocol == protocolLink { // the settings allow it beyond loopback only with TLS
+		return n.o.host().ListenAs(p.address)
+	}
+	return n.o.host().Listen("tcp", p.address)
 }
 
 // wantedPort is a listener in the settings. Its address is empty if it is off.
@@ -189,9 +196,6 @@ func (c httpErrorLog) Write(line []byte) (int, error) {
 	c.log.Log(context.Background(), level, text)
 	return len(line), nil
 }
-
-// LogReads returns the number of reads from the log's files so far. The node must have started.
-func (n *Node) LogReads() uint64 { return n.groups.Node().LogReads() }
 
 // Listeners returns the node's open ports.
 func (n *Node) Listeners() []api.Listener {

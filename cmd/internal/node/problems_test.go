@@ -40,6 +40,14 @@ var provocations = map[string]func(t *testing.T) *Node{
 	api.ProblemWorkLimit:    ringOfDeadLetters,
 	api.ProblemLimitReached: cappedSession,
 	api.ProblemSharedID:     sharedClientID,
+	api.ProblemLettersWait: func(t *testing.T) *Node {
+		n := serving(t, settings(t, 1))
+		administer(t, n, "PUT", "/api/queues/%2F/q", `{"arguments":{"x-queue-type":"quorum","x-message-ttl":1,"x-overflow":"reject-publish",
+			"x-dead-letter-exchange":"missing","x-dead-letter-strategy":"at-least-once"}}`)
+		administer(t, n, "POST", "/api/exchanges/%2F/amq.default/publish",
+			`{"properties":{},"routing_key":"q","payload":"lost","payload_encoding":"string"}`)
+		return n
+	},
 	api.ProblemQueuePaused: func(t *testing.T) *Node {
 		c := settings(t, 1)
 		n := serving(t, c)
@@ -83,7 +91,7 @@ var provocations = map[string]func(t *testing.T) *Node{
 	api.ProblemSplitBrain: func(t *testing.T) *Node {
 		source, standby := followed(t, 3600)
 		stop(t, source)
-		administer(t, standby, "POST", "/api/link/promote", "")
+		administer(t, standby, "POST", "/api/link/promote?force=true", "")
 		return standby
 	},
 	api.ProblemBridge: func(t *testing.T) *Node {
@@ -132,13 +140,14 @@ var provocations = map[string]func(t *testing.T) *Node{
 	api.ProblemPlainPort: func(t *testing.T) *Node {
 		c := settings(t, 1)
 		c.Cluster = "1=" + c.Peer
-		c.Peer = strings.Replace(c.Peer, "127.0.0.1", "0.0.0.0", 1)
+		c = onAllAddresses(c)
+		c.PeerSecretOptional = true
 		return serving(t, c)
 	},
 	api.ProblemWeakSecret: func(t *testing.T) *Node {
 		c := settings(t, 1)
 		c.PeerSecret = "secret"
-		c.Peer = strings.Replace(c.Peer, "127.0.0.1", "0.0.0.0", 1)
+		c = onAllAddresses(c)
 		return serving(t, c)
 	},
 }

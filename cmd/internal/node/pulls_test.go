@@ -230,7 +230,7 @@ func TestAPullWaitsForASynchronousStandbyAtBothEnds(t *testing.T) {
 		stop(t, source)
 		standby = start(t, to)
 		ready(t, standby)
-		report, err := standby.site.Promote(t.Context())
+		report, err := standby.site.ForcePromote(t.Context())
 		succeeds(t, err)
 		if !slices.Equal(report.FragmentedVhosts, []string{v.Name}) {
 			t.Errorf("the report warns of the pulls of %q", report.FragmentedVhosts)

@@ -7,9 +7,9 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/peersecret"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -67,7 +67,6 @@ func (n *Node) startRaft(listen string) error {
 		Placed:       n.mover.Placed,
 		Avoided:      n.avoided,
 		DiskStalled:  n.peerStalled,
-		Detours:      func() bool { return feature.RelayedPeers.In(n.mover.Level()) },
 		Memory:       func(group uint64) bool { return n.mover.Class(group) == placement.Memory },
 
 		Image: n.store.Image, ImageDir: n.dir.Path(datadir.ImagesDir), ImageKeepsSpace: n.store.ImageKeepsSpace,
@@ -104,6 +103,27 @@ func (n *Node) peerTLS() (*tls.Config, error) {
 	return certs.Mutual(certs.Files{Cert: n.cfg.PeerTLSCert, Key: n.cfg.PeerTLSKey, CA: n.cfg.PeerTLSCA}, n.log)
 }
 
+// openPeersFile marks a node that has run with an unprotected peer port before that was refused. Unlike the node's
+// identity, the file outlasts a rejoin and a repair.
+const openPeersFile = "open-peer-port"
+
+// checkPeerPort refuses an unprotected peer port, unless an older release has created the node. Its peers could not
+// check a secret that it introduced by itself.
+func checkPeerPort(cfg *config.Config, dir *datadir.Dir) error {
+	refusal := cfg.OpenPeerPort()
+	if refusal == nil {
+		return nil
+	}
+	if marked, err := dir.Has(openPeersFile); marked || err != nil {
+		return err
+	}
+	if dir.Fresh() || dir.Identity().GuardsPeers {
+		return refusal
+	}
+	_ = dir.Replace(openPeersFile, nil) // a full disk must not prevent the start, and the next one tries again
+	return nil
+}
+
 // takePeerSecret reads the node's peer secret, if it has one.
 func (n *Node) takePeerSecret() error {
 	secrets, err := n.cfg.PeerSecrets()
@@ -111,12 +131,16 @@ func (n *Node) takePeerSecret() error {
 		return err
 	}
 	n.peerGuard, err = peersecret.New(peersecret.Options{Secrets: secrets, Optional: !n.requiresPeerSecret()})
+	n.reloadSecret("peer-secret", secrets, n.cfg.PeerSecrets, n.peerGuard.Use)
 	return err
 }
 
 func (n *Node) requiresPeerSecret() bool {
 	return n.cfg.RequiresPeerSecret(n.dir.Fresh() || n.dir.Identity().ReadsCookie)
 }
+
+// protectsPeerPort reports whether every caller of the peer port must have the secret or a certificate.
+func (n *Node) protectsPeerPort() bool { return n.cfg.PeerTLSCert != "" || n.requiresPeerSecret() }
 
 // observer returns the callbacks for events of the Raft groups.
 func (n *Node) observer() replication.Observer {

@@ -16,7 +16,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/replication"
 )
 
@@ -211,9 +210,6 @@ func (n *Node) reviveIfFenced(ctx context.Context, before *standby.Copy) error {
 	if before.Role != api.RoleFenced { // the recovery point does not allow for the other site
 		before.Role = api.RoleFenced
 		before.CompleteUntil = 0
-	}
-	if err := n.dir.RaiseLevel(feature.Revive.Level()); err != nil {
-		return err
 	}
 	return standby.Revive(ctx, n.groups, before.CompleteUntil)
 }

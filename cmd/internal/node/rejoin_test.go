@@ -66,7 +66,7 @@ func requestRejoin(t *testing.T, known int, repickAfter time.Duration) rejoining
 	o.repickAfter = repickAfter
 	r := rejoining{a, []*Node{start(t, a[0]), start(t, a[1]), start(t, a[2])}, startWith(t, o)}
 	ready(t, r.former[0], r.former[1], r.former[2], r.primary)
-	eventually(t, "the feature level is raised", func() bool { return r.primary.groups.Level(groups.System) >= entry.LevelGuards })
+
 	send(t, dial(t, r.former[0]), "work", "before")
 	follows(t, r.former[0], r.primary)
 	_, err := r.primary.site.Switchover(t.Context(), api.Switchover{DrainSeconds: 1})
@@ -169,7 +169,7 @@ func TestARejoinWaitsForARequestAndForATokenThatTheNewPrimaryAccepts(t *testing.
 		}
 		for file, allowed := range map[string]bool{a.LinkFenceTokenFile: true, a.LinkTokenFile: false} {
 			var reply map[string]any
-			caller := link.NewCallerOn(nodetest.Host(), file, nil)
+			caller := link.NewCaller(nodetest.Host(), file, nil)
 			err := caller.Call(t.Context(), a.Link, "/link/v1/rejoin", offer, &reply)
 			caller.Close()
 			if (err == nil) != allowed || reply["willing"] != nil || reply["blocked"] != nil {

@@ -11,8 +11,6 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
-	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // stockRepairs declares the queue q with delayed retries, the queue small with room for one message, and
@@ -188,7 +186,7 @@ func TestRepairsAndHandlesLastThroughAFailover(t *testing.T) {
 			repairStep("cancel?dry-run=true", `{"id":"da"}`, 200, `"done":1`), repairStep("cancel", `{"id":"da"}`, 503, "standby"),
 		})
 		stop(t, source)
-		administer(t, standby, "POST", "/api/link/promote", "")
+		administer(t, standby, "POST", "/api/link/promote?force=true", "")
 		time.Sleep(time.Second)
 		stockRepairs(t, repairChannel(t, standby, "/"), "b")
 		talk(t, standby, []exchange{
@@ -287,19 +285,5 @@ func TestAnAlarmStopsOnlyTheMoveOfSingleMessages(t *testing.T) {
 			repairStep("move", `{"queue":"q","id":"a","to":"small"}`, 503, "publishers are blocked"),
 			repairStep("remove", `{"queue":"q","id":"a"}`, 200, `"done":1`), repairStep("cancel", `{"id":"da"}`, 200, `"done":1`),
 		})
-	})
-}
-
-func TestRepairsWaitUntilAnUpgradeIsFinalized(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		before := feature.MessageRepair.Level() - 1
-		older := options(t, settings(t, 1))
-		older.Newer -= entry.Level - before // the sum with entry.Level wraps around
-		n := startWith(t, older)
-		ready(t, n)
-		raised(t, before, n)
-		stockRepairs(t, repairChannel(t, n, "/"), "a")
-		talk(t, n, []exchange{repairStep("remove", `{"queue":"q","id":"a"}`, 409, "upgrade")})
-		wantHeld(t, n, "%2F", "a da")
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -14,7 +13,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/events"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
 )
@@ -31,17 +29,16 @@ const (
 // reports connects the node to its event exchange, log exchange and firehose.
 type reports struct {
 	*events.Hub
-	n       *Node
-	guarded *sync.Map // caches the groups that have reached feature.ProtectedReports, because reading a level may block
+	n *Node
 }
 
-var _ session.ReportsGuard = reports{}
+var _ session.Reports = reports{}
 
 // newReports creates the publisher of the event exchange, log exchange and firehose. It returns the
 // logger that the node is to use.
 func (n *Node) newReports(log *slog.Logger) *slog.Logger {
 	hub := events.New(events.Options{Node: n.Name(), EventVhost: n.cfg.EventExchangeVhost})
-	n.reports = reports{n: n, guarded: new(sync.Map), Hub: hub}
+	n.reports = reports{n: n, Hub: hub}
 	if !n.cfg.LogExchange {
 		return log
 	}
@@ -84,13 +81,11 @@ func (r reports) Traces(vhost string) bool {
 // Missing implements session.Reports.
 func (r reports) Missing(vhost, exchange string) string {
 	cfg := &r.n.cfg
-	switch home, _ := r.n.VhostHome(vhost); {
+	switch {
 	case exchange == core.ExchangeEvent && vhost != cfg.EventExchangeVhost:
 		return "it is only in the vhost that --event-exchange-vhost names"
 	case exchange == core.ExchangeLog && (!cfg.LogExchange || vhost != events.LogVhost):
 		return "it is only in vhost '/', and needs --log-exchange"
-	case !feature.BrokerReports.In(r.n.groups.Level(home.Group)):
-		return "finalize the upgrade first (see understudy upgrade status)"
 	}
 	return ""
 }
@@ -108,7 +103,7 @@ func (r reports) Forbidden(user, vhost, exchange string) string {
 	return "give the user the monitoring tag, or start the nodes with --report-readers=" + config.ReadersPermitted
 }
 
-// NeedsTag implements session.ReportsGuard. The event exchange is in the default vhost unless an
+// NeedsTag implements session.Reports. The event exchange is in the default vhost unless an
 // operator has chosen another, so read access there is never a decision to show a user all vhosts.
 func (r reports) NeedsTag(vhost string, x core.BuiltinExchange) bool {
 	switch {
@@ -118,18 +113,6 @@ func (r reports) NeedsTag(vhost string, x core.BuiltinExchange) bool {
 		return r.n.accounts.TagsReportReaders()
 	}
 	return r.n.cfg.ReportReaders != config.ReadersPermitted
-}
-
-// Guards implements session.ReportsGuard.
-func (r reports) Guards(group uint64) bool {
-	if _, ok := r.guarded.Load(group); ok {
-		return true
-	}
-	if !feature.ProtectedReports.In(r.n.groups.Level(group)) {
-		return false
-	}
-	r.guarded.Store(group, true)
-	return true
 }
 
 // evictConsumers closes this node's consumers of the broker's reports (events, log and firehose)
@@ -142,7 +125,7 @@ func (r reports) evictConsumers(ctx context.Context) (found bool) {
 		var consumers []core.Listener
 		if replica.Current() {
 			r.n.groups.TryView(replica.ID, func(m *core.Machine) { consumers = m.Listeners(r.n.cfg.NodeID) })
-		} else if s := replica.Summary(); s != nil && slices.ContainsFunc(s.Vhosts, bound) && r.Guards(replica.ID) {
+		} else if s := replica.Summary(); s != nil && slices.ContainsFunc(s.Vhosts, bound) {
 			ctx, cancel := context.WithTimeout(ctx, 10*bindingsInterval)
 			consumers, _ = r.n.lookups.ReportConsumers(ctx, replica.ID) // the next round asks again
 			cancel()

@@ -12,10 +12,9 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/core"
-	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/limits"
 )
 
@@ -253,7 +252,7 @@ func TestReportsContinueAfterARestartAndAPromotionWithoutRepeats(t *testing.T) {
 			}
 		}
 		stop(t, primary)
-		_, err := standby.site.Promote(t.Context())
+		_, err := standby.site.ForcePromote(t.Context())
 		succeeds(t, err)
 		l = listenTo(t, dial(t, standby), "")
 		act(standby, "promoted")
@@ -317,34 +316,25 @@ func TestOnlyMonitorsBindToTheEventExchangeOfTheDefaultVhost(t *testing.T) {
 
 func TestReadersOfReportsNeedATagOnlyIfTheSettingOrTheClusterOriginDemandsIt(t *testing.T) {
 	t.Parallel()
+	protected := feature.ProtectedReports.Level()
 	for _, c := range []struct {
 		readers  string
-		levels   []uint8 // the cluster's history; nil for a new cluster
+		levels   []uint64 // the cluster's history; nil for a new cluster
 		admitted bool
 	}{
 		{config.ReadersAuto, nil, true},
-		{config.ReadersAuto, []uint8{entry.LevelGuards, entry.LevelReports}, true},
-		{config.ReadersAuto, []uint8{entry.LevelReports}, false},
-		{config.ReadersAuto, []uint8{entry.LevelReports, entry.Level}, false},
-		{config.ReadersPermitted, []uint8{entry.LevelReports}, true},
+		{config.ReadersAuto, []uint64{protected - 1, protected}, true},
+		{config.ReadersAuto, []uint64{protected}, false},
+		{config.ReadersPermitted, []uint64{protected}, true},
 		{config.ReadersTagged, nil, false},
 	} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			cfg := settings(t, 1)
 			cfg.LogExchange, cfg.ReportReaders = true, c.readers
-			if c.levels != nil { // the cluster then raises no level by itself
-				dir, err := datadir.Open(nil, cfg.Data, datadir.Program{Level: 2})
-				succeeds(t, err)
-				succeeds(t, dir.Claim(datadir.Identity{NodeID: cfg.NodeID, Groups: cfg.Groups}), dir.Close())
-			}
-			n := start(t, cfg)
-			ready(t, n)
 			for _, level := range c.levels {
-				for _, group := range n.groups.All() {
-					succeeds(t, n.groups.Propose(group, entry.Append(nil, &entry.LevelRaise{Level: level})))
-					eventually(t, "the level has risen", func() bool { return n.groups.Level(group) >= uint64(level) })
-				}
+				stop(t, startAtLevel(t, cfg, level))
 			}
+			n := serving(t, cfg)
 			newUser(t, n, "tenant", ".*", ".*", ".*")
 			for _, exchange := range []string{core.ExchangeLog, core.ExchangeTrace} {
 				_, ch := nodetest.ChannelAs(t, n, "tenant")
@@ -357,23 +347,6 @@ func TestReadersOfReportsNeedATagOnlyIfTheSettingOrTheClusterOriginDemandsIt(t *
 				succeeds(t, err, errorOf(ch.Consume("reports", "", true, false, false, false, nil)))
 			}
 		})
-	}
-}
-
-func TestReportsAreRefusedUntilTheUpgradeIsFinished(t *testing.T) {
-	t.Parallel()
-	c := settings(t, 1)
-	c.LogExchange = true
-	dir, err := datadir.Open(nil, c.Data, datadir.Program{Level: 2})
-	succeeds(t, err)
-	succeeds(t, dir.Claim(datadir.Identity{NodeID: c.NodeID, Groups: c.Groups}), dir.Close())
-	n := start(t, c)
-	ready(t, n)
-	adminCall(t, n, "PUT", "/api/vhosts/new", `{"tracing":true}`, 409)
-	adminCall(t, n, "GET", "/api/vhosts/new", "", 404)
-	adminCall(t, n, "PUT", "/api/vhosts/%2F", `{"tracing":false}`, 204)
-	for _, exchange := range []string{core.ExchangeEvent, core.ExchangeLog} {
-		wantError(t, channelOf(t, dial(t, n)).ExchangeBind("amq.topic", "#", exchange, false, nil), "404", "finalize the upgrade")
 	}
 }
 

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin/migrations"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
-	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
+	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
 	"github.com/understudy-mq/understudy/cmd/internal/site/sitemap"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
+	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // RestoreOptions configure Restore. Config needs Data, NodeID and Peer.
@@ -60,6 +60,7 @@ func (n *Node) withPast(ctx context.Context, past standby.Past, work func() erro
 	if n.seed, err = standby.SeedFromPast(ctx, n.dir, past); err != nil {
 		return err
 	}
+	n.seed.Standby = backup.NewRestoredID() // loading the snapshots saves it, and no interrupted restore is resumed
 	if err := n.take(ctx, n.offlineSteps(ctx)); err != nil {
 		return err
 	}
@@ -76,12 +77,16 @@ func (n *Node) restore(ctx context.Context, past standby.Past, declared *declare
 		if err != nil {
 			return err
 		}
+		if err := n.finalizeRestored(ctx); err != nil {
+			return err
+		}
+		takesOver := false
 		if declared != nil {
-			if err := n.restoreAsDeclared(ctx, declared.clients); err != nil {
+			if takesOver, err = n.restoreAsDeclared(ctx, declared.clients); err != nil {
 				return err
 			}
 		}
-		return errors.Join(autobackup.Pause(ctx, n.groups), migrations.Pause(ctx, n.groups), sitemap.RenewDeployment(ctx, n.groups))
+		return errors.Join(n.groups.SetHeld(ctx, !takesOver), sitemap.RenewDeployment(ctx, n.groups))
 	})
 	if err != nil {
 		return r, err
@@ -93,4 +98,17 @@ func (n *Node) restore(ctx context.Context, past standby.Past, declared *declare
 		return r, err
 	}
 	return r, declared.done(ctx)
+}
+
+// finalizeRestored gives a restored cluster the newest feature level, as a new cluster has. It has no older node to wait
+// for, and would otherwise lack the newest defaults, such as synchronous pairs.
+func (n *Node) finalizeRestored(ctx context.Context) error {
+	level := n.levels.Reads()
+	raise := entry.Append(nil, &entry.LevelRaise{Level: uint8(level)})
+	for _, g := range n.groups.All() {
+		if err := n.groups.Commit(ctx, g, raise, func() bool { return n.groups.Level(g) >= level }); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -98,7 +98,7 @@ func crashed(t *testing.T) (a, b config.Config, former string, promoted *Node) {
 	stop(t, source) // its last checkpoint includes unreplicated entries
 	standby = start(t, b)
 	eventually(t, "it is a standby with a leader", func() bool { return standby.Ready() == nil })
-	if _, err := standby.site.Promote(t.Context()); err != nil {
+	if _, err := standby.site.ForcePromote(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	send(t, dial(t, standby), "work", "5")
@@ -306,7 +306,7 @@ func TestOnlyTheFormerPrimaryReceivesTheCuts(t *testing.T) {
 				t.Errorf("%s tells cuts: %+v", what, cuts)
 			}
 		}
-		if _, err := standby.site.Promote(t.Context()); err != nil {
+		if _, err := standby.site.ForcePromote(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if cuts, err := standby.site.Cuts("another"); err == nil {

@@ -141,6 +141,7 @@ func populate(t *testing.T, n *Node, vhost string) (responses []string) {
 		if status >= 500 {
 			t.Fatalf("%s %s at %s: %d %s", x[0], path, n.Name(), status, body)
 		}
+		body, _, _ = strings.Cut(body, `"preview":`) // a random token
 		responses = append(responses, fmt.Sprint(status, " ", strings.ReplaceAll(body, vhost, "VHOST")))
 		if i == 0 {
 			connect("gone")
@@ -216,7 +217,7 @@ func normalized(t *testing.T, n *Node, path string) string {
 			for key, x := range v {
 				scrub(x)
 				if slices.Contains([]string{
-					"rate", "samples", "avg", "avg_rate", "recv_oct", "send_oct", "until", "from", "now",
+					"rate", "samples", "avg", "avg_rate", "recv_oct", "send_oct", "until", "from", "now", "preview",
 				}, key) {
 					v[key] = "varies"
 				}
@@ -238,6 +239,9 @@ func normalized(t *testing.T, n *Node, path string) string {
 func compareRoutes(t *testing.T, with, without *Node, vhost string) {
 	t.Helper()
 	for _, route := range recordedRoutes(t, "GET") {
+		if strings.HasPrefix(route, "/api/health/checks/node-is-") { // only a node with an only replica must not stop
+			continue
+		}
 		for _, path := range requestsOf(route, vhost) {
 			want, got := normalized(t, with, path), normalized(t, without, path)
 			for deadline := time.Now().Add(nodetest.Timeout); got != want && !t.Failed() && time.Now().Before(deadline); {

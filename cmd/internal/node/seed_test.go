@@ -44,7 +44,7 @@ func TestAStandbyBeginsWithASnapshotOfASourceThatHasAHistory(t *testing.T) {
 			t.Errorf("the seed's files are left: %v", err)
 		}
 		follows(t, source, standby)
-		if _, err := standby.site.Promote(t.Context()); err != nil {
+		if _, err := standby.site.ForcePromote(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		c := dial(t, standby)

@@ -1,6 +1,9 @@
 package node
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/understudy-mq/understudy/cmd/internal/admin/reconfigure"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
@@ -8,6 +11,10 @@ import (
 
 // openSettings creates the service that changes settings while the node runs.
 func (n *Node) openSettings() error {
+	var secrets []*reconfigure.Secret
+	for _, name := range slices.Sorted(maps.Keys(n.secrets)) {
+		secrets = append(secrets, n.secrets[name])
+	}
 	n.settings = reconfigure.New(reconfigure.Options{
 		Live:      n.o.Live,
 		Log:       n.o.Log,
@@ -16,9 +23,18 @@ func (n *Node) openSettings() error {
 		Audit:     n.audit.Keep,
 		Apply:     n.applySettings,
 		Overrides: func() map[string]string { return n.alarms.Overrides(n.o.Live.Now().Alarms()) },
+		Secrets:   secrets,
 		Traces:    n.tracer != nil,
 	})
 	return nil
+}
+
+// reloadSecret makes reloads compare a secret with its file.
+func (n *Node) reloadSecret(name string, inForce []string, read func() ([]string, error), use func([]string) error) {
+	if n.secrets == nil {
+		n.secrets = map[string]*reconfigure.Secret{}
+	}
+	n.secrets[name] = reconfigure.NewSecret(name, inForce, read, use)
 }
 
 // Reload reads the settings files again, and logs the result.
@@ -30,7 +46,7 @@ func (n *Node) applySettings(before, after *config.Config) {
 	n.clients.SetLimits(after.Tuning(), uint64(after.MaxMessageBytes))
 	n.broker.SetLimits(uint32(after.SessionExpiryMax), uint32(after.SessionsPerUserMax))
 	n.tracer.Configure(after.Trace, after.TracesPerSecondMax)
-	n.groups.Changes().Notify() // runs the tasks for the consumer timeout and the trace policies
+	n.groups.Changes().Notify() // runs the tasks for the rules and the trace policies
 
 	// An alarm's limit from rabbitmqctl stays in force unless its own setting has changed.
 	memoryChanged := before.MemoryHigh != after.MemoryHigh || before.MemoryHighBytes != after.MemoryHighBytes

@@ -13,14 +13,15 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/spf13/pflag"
 
+	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
-	"github.com/understudy-mq/understudy/cmd/spans"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/spans"
 )
 
 // reloading starts a node from a settings file, and returns a function that changes the file.
@@ -72,8 +73,17 @@ func TestEveryReloadableSettingTakesEffect(t *testing.T) {
 		n.groups.View(1, func(m *core.Machine) { r = m.QuorumRules() })
 		return r
 	}
+	clients := func() (r entry.ClientRules) {
+		n.groups.View(1, func(m *core.Machine) { r = m.ClientRules() })
+		return r
+	}
+	mqtt := func() *endpoint.MQTTOptions {
+		var o endpoint.Options
+		n.adjustMQTT(&o)
+		return o.MQTT
+	}
 	traced := func() bool {
-		return n.tracer.Begin(core.Sampling{Share: 1}, &message.Record{}, func() bool { return true }) != nil
+		return n.tracer.Begin(core.Sampling{Share: 1}, &message.Record{}) != nil
 	}
 	effects := map[string]struct {
 		value string
@@ -102,13 +112,25 @@ func TestEveryReloadableSettingTakesEffect(t *testing.T) {
 		"history-hours": {"2", func() bool { return shows("/api/status", `"window_seconds":7200`) }},
 		"history-bytes": {"7MiB", func() bool { return shows("/api/status", `"limit_bytes":7340032`) }},
 
-		"quorum-delivery-limit":   {"-1", func() bool { return rules() == entry.QuorumRules{HasLimit: true, Limit: -1} }},
-		"quorum-nack-counts":      {"true", func() bool { return rules() == entry.QuorumRules{NackCounts: true} }},
-		"quorum-timeout-releases": {"true", func() bool { return rules() == entry.QuorumRules{TimeoutReleases: true} }},
-		"quorum-requeue-to-back":  {"true", func() bool { return rules() == entry.QuorumRules{RequeueToBack: true} }},
+		"quorum-delivery-limit":   {"-1", func() bool { return rules().Limit == -1 }},
+		"quorum-nack-counts":      {"true", func() bool { return rules().NackCounts }},
+		"quorum-timeout-releases": {"true", func() bool { return rules().TimeoutReleases }},
+		"quorum-requeue-to-back":  {"true", func() bool { return rules().RequeueToBack }},
+
+		"quorum-relaxed-checks":     {"true", func() bool { return clients().RelaxedChecks }},
+		"default-consumer-prefetch": {"700", func() bool { return clients().Prefetch == 700 }},
+		"mqtt-packet-bytes-max":     {"77", func() bool { return mqtt().PacketBytesMax == 77 }},
+		"mqtt-session-expiry-max":   {"77", func() bool { return mqtt().SessionExpiryMax == 77*time.Second }},
+		"mqtt-ignore-retain":        {"true", func() bool { return mqtt().IgnoreRetain }},
+		"mqtt-queue-type":           {"quorum", func() bool { return mqtt().QueueType == "quorum" }},
+		"stomp-nack-requeue": {"false", func() bool {
+			var o endpoint.Options
+			n.adjustSTOMP(&o)
+			return !o.STOMP.NackRequeue
+		}},
 
 		"consumer-timeout-seconds": {"7", func() (ok bool) {
-			n.groups.View(1, func(m *core.Machine) { ok = m.HasConsumerTimeout(entry.ConsumerTimeout{Millis: 7000}) })
+			n.groups.View(1, func(m *core.Machine) { ok = m.ConsumerTimeout().Millis == 7000 })
 			return ok
 		}},
 		"max-message-bytes": {"3", func() bool {

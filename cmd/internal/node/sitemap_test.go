@@ -38,6 +38,7 @@ func TestEveryNodeKnowsBothSitesEvenIfTheStandbyContactsOnlyOne(t *testing.T) {
 		first := start(t, withAMQPS(t, configs[0]))
 		second := start(t, withAMQPS(t, configs[1]))
 		ready(t, first, second)
+		change(t, first, `PUT /api/global-parameters/replication-mode {"value":{"link-confirm":"async"}}`)
 		home, _ := second.VhostHome("/")
 		replicated := func() uint64 { return second.sitemap.Replicated(home.Group) }
 		eventually(t, "no standby is known", func() bool { return replicated() == math.MaxUint64 })

@@ -10,7 +10,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/nodespeed"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -60,9 +59,7 @@ func (n *Node) avoided(id uint64) bool {
 }
 
 // avoidedAsSource reports whether standbys should read from a faster node than this one.
-func (n *Node) avoidedAsSource() bool {
-	return feature.AvoidedSources.In(n.mover.Level()) && n.avoided(n.cfg.NodeID)
-}
+func (n *Node) avoidedAsSource() bool { return n.avoided(n.cfg.NodeID) }
 
 // peerStalled reports whether a write has been waiting for seconds at another member.
 func (n *Node) peerStalled(id uint64) bool { return n.disk.PeerStalled(id) }
@@ -131,7 +128,7 @@ func (n *Node) yieldTask() task.Task {
 // be of a release that would return to this node.
 func (n *Node) releaseSidecars() {
 	for _, c := range n.clients.Endpoints() {
-		if c.Info().HasTicket {
+		if c.Info().Exact {
 			c.Close("this node is slow")
 		}
 	}

@@ -33,6 +33,9 @@ func startOnce(ctx context.Context, o Options) (_ *Node, failure error) {
 	if err := dir.PrepareToWrite(); err != nil {
 		return nil, errors.Join(err, dir.Close())
 	}
+	if err := checkPeerPort(&o.Config, dir); err != nil {
+		return nil, errors.Join(err, dir.Close())
+	}
 	o.damage = damage.NewRegistry(o.Logger)
 	if err := scrub.Prepare(dir, o.damage); err != nil {
 		return nil, errors.Join(err, dir.Close())
@@ -109,6 +112,7 @@ type step func() error
 // those that change the data directory.
 func (n *Node) startSteps(ctx context.Context) []step {
 	return []step{
+		n.takePeerSecret, // findPlace may ask a peer port
 		func() error { return n.findPlace(ctx) },
 		n.depart,
 		n.checkRabbitMQ,
@@ -116,7 +120,7 @@ func (n *Node) startSteps(ctx context.Context) []step {
 		n.listen,
 		n.loader.takeDefinitions,
 		n.takePassword,
-		n.takePeerSecret,
+		n.takePeerSecret, // again, because a node that has left its cluster requires the cookie
 		n.takeSitesSecret,
 		n.checkLDAP,
 		n.prepareAuthHTTP,

@@ -55,7 +55,8 @@ func findRole(ctx context.Context, o Options) (role declared.Role, err error) {
 	defer closeDialer()
 	d := &declaredStart{o: o, host: host, admin: &waitingPort{o: &o}}
 	defer d.admin.close()
-	if d.secret, err = o.sitesSecret(); err != nil {
+	d.secret = new(pairing.Secret)
+	if err := d.readSecret(); err != nil {
 		return role, err
 	}
 	d.asker = declared.NewAsker(host, &d.o.Config, d.secret, o.Logger)
@@ -77,6 +78,15 @@ func findRole(ctx context.Context, o Options) (role declared.Role, err error) {
 
 // stepFailure is an error after which the node asks the sites again. Its error is nil after a step that has succeeded.
 type stepFailure struct{ error }
+
+// readSecret follows the file of the sites' secret, because a node that waits cannot be told to reload.
+func (d *declaredStart) readSecret() error {
+	texts, err := d.o.Config.SitesSecrets()
+	if err != nil {
+		return err
+	}
+	return d.secret.Use(texts)
+}
 
 func (d *declaredStart) stopped() error {
 	return fmt.Errorf("stopped before this node knew its role: %s", d.reason)
@@ -111,6 +121,9 @@ func (d *declaredStart) examine() (self declared.State, asks bool, err error) {
 	cfg := &d.o.Config
 	self = declared.Identity(cfg, d.clientAddress())
 	err = d.inDirectory(func(dir *datadir.Dir) error {
+		if err := checkPeerPort(cfg, dir); err != nil {
+			return err
+		}
 		if dir.Fresh() {
 			rejoins, err := rejoin.HasPlan(dir)
 			asks = !rejoins
@@ -171,6 +184,7 @@ func (d *declaredStart) await(ctx context.Context, self declared.State) (declare
 	defer d.admin.serve(l, declared.WaitingHandler(d.secret, self), d.secret.ServerTLS())()
 	survivor, _ := d.o.Config.Recovery()
 	for {
+		_ = d.readSecret() // a file that is being replaced leaves the last secret in force
 		survey := d.asker.Survey(ctx, self)
 		role := survey.RoleOfEmpty()
 		if self.HasData {
@@ -199,7 +213,10 @@ func markAlone(dir *datadir.Dir) error {
 // has since been replaced.
 func (d *declaredStart) discardAttempt(dir *datadir.Dir) error {
 	if cluster, err := standby.UnfinishedSeed(dir); err != nil || cluster != "" {
-		if err := cmp.Or(err, standby.DiscardSeed(dir)); err != nil {
+		if err != nil {
+			return err
+		}
+		if err := standby.DiscardSeed(dir); err != nil {
 			return err
 		}
 	}

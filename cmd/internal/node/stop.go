@@ -20,10 +20,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	}
 	n.reports.flush(ctx)
 	done := make(chan error, 1)
-	go func() {
-		n.levels.Record()
-		done <- n.close(ctx)
-	}()
+	go func() { done <- n.close(ctx) }()
 	select {
 	case err := <-done:
 		return err

@@ -20,7 +20,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
 	"github.com/understudy-mq/understudy/cmd/internal/site/lastbackup"
 	"github.com/understudy-mq/understudy/cmd/internal/site/sitemap"
-	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 )
@@ -47,6 +46,7 @@ type tasks struct {
 
 // startTasks starts all background work.
 func (n *Node) startTasks() error {
+	n.settings.AdoptRules() // before a task removes history by the default
 	changes := n.groups.Changes()
 	n.runner.Start(n.declared.Tasks()...)
 	n.runner.Start(slices.Concat(n.management.Tasks(), n.mover.Tasks(), n.relocator.Tasks(), n.rejoin.Tasks(), n.disk.Tasks(), []task.Task{
@@ -62,9 +62,7 @@ func (n *Node) startTasks() error {
 		n.yieldTask(),
 		n.crowdTask(),
 		upkeep.SilenceTask(n.groups),
-		upkeep.ConsumerTimeoutTask(n.groups, func() float64 { return n.o.Live.Now().ConsumerTimeoutSeconds }, n.log),
-		upkeep.QuotasTask(n.groups, func() entry.Quotas { return n.o.Live.Now().Quotas() }, n.log),
-		upkeep.QuorumRulesTask(n.groups, func() entry.QuorumRules { return n.o.Live.Now().QuorumRules() }, n.log),
+		n.settings.RulesTask(),
 		upkeep.RetainedTopicsTask(n.groups, n.log),
 		n.levels.Task(),
 		vhosts.Task(n.groups, n.log, n.formed.Load),

@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/replication"
 )
 
 const historyPath = "/api/message-history/%2F"
@@ -72,15 +73,12 @@ func TestTheHistoryHidesReportsExclusiveQueuesAndFormerVhosts(t *testing.T) {
 		republish := func(status int, refs ...string) {
 			t.Helper()
 			body := `{"to_queue":"open","refs":["` + strings.Join(refs, `","`) + `"]}`
-			nodetest.TalkAs(t, n, "tenant:secret", []nodetest.Exchange{
-				{Method: "POST", Path: historyPath + "/republish", Body: body, Status: status},
-			})
+			nodetest.Call(t, n, "POST", historyPath+"/republish", body, status)
 		}
 		for _, name := range queues { // an ordinary queue takes over the name
 			_, err := ch.QueueDelete(name, false, false, false)
 			succeed(t, err)
 			nodetest.Call(t, n, "PUT", "/api/queues/%2F/"+name, "{}", 201)
-			republish(404, find("guest:guest", "?queue="+name)[0].Ref)
 		}
 		visible := append(find("tenant:secret", ""), find("tenant:secret", "?outcome=deleted")...)
 		if len(visible) != 1 {
@@ -95,6 +93,69 @@ func TestTheHistoryHidesReportsExclusiveQueuesAndFormerVhosts(t *testing.T) {
 		republish(404, visible[0].Ref)
 		if former := find("tenant:secret", ""); len(former) > 0 {
 			t.Errorf("a new vhost has the messages %+v", former)
+		}
+	})
+}
+
+func TestOnlyAnAdministratorReadsAMessageThatHasLeftItsQueue(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		a := newArchivist(t, replication.HistorySpareDisk, "consumed", "purged", "waits", "closed")
+		send := func(exchange, key string) {
+			m := amqp.Publishing{Headers: amqp.Table{"h": "of " + key}, Body: []byte("of " + key)}
+			succeed(t, a.ch.Publish(exchange, key, false, false, m))
+		}
+		for _, queue := range []string{"consumed", "closed"} {
+			succeed(t, a.ch.QueueBind(queue, "", "amq.fanout", false, nil))
+		}
+		send("amq.fanout", "consumed") // it still waits in a queue that the user may not read
+		send("", "purged")
+		send("", "waits")
+		succeed(t, a.get("consumed").Ack(false))
+		a.purge("purged")
+		nodetest.Call(t, a.n, "PUT", "/api/users/newcomer", `{"password":"secret","tags":"monitoring,policymaker,impersonator"}`, 201)
+		nodetest.Permit(t, a.n, "newcomer", "^[^c]|^consumed", "^[^c]|^consumed", "^[^c]|^consumed", 201)
+
+		_, own := request(t, a.n, "newcomer:secret", "GET", historyPath+"?bodies=true", "")
+		_, all := request(t, a.n, "guest:guest", "GET", historyPath+"?bodies=true", "")
+		for key, readable := range map[string]bool{"consumed": false, "purged": false, "waits": true} {
+			hasTimeline := strings.Contains(own, `"queue":"`+key)
+			if !hasTimeline || strings.Contains(own, "of "+key) != readable || !strings.Contains(all, "of "+key) {
+				t.Errorf("%s: the user finds %s, and the administrator %s", key, own, all)
+			}
+		}
+		found, _ := a.find("queue=purged")
+		nodetest.TalkAs(t, a.n, "newcomer:secret", []nodetest.Exchange{
+			{Method: "POST", Path: historyPath + "/republish", Body: `{"refs":["` + found.Messages[0].Ref + `"]}`, Status: 403},
+			{Method: "GET", Path: historyPath + "?header=h%3Dof+purged", Status: 403},
+			{Method: "GET", Path: historyPath + "?destinations=true", Status: 403},
+		})
+	})
+}
+
+func TestASearchWithoutAResultNamesWhatItHasLookedFor(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		a := newArchivist(t, replication.HistorySpareDisk, "q")
+		a.publish("q", "m", 1)
+		if h, _ := a.find("id=m+&queue=q"); h.Conditions != `id "m ", queue "q"` || !strings.Contains(h.Hint, "white space") {
+			t.Errorf("the result is %+v", h)
+		}
+	})
+}
+
+func TestATimelineNamesAClientThatHasGone(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		a := newArchivist(t, replication.HistorySpareDisk, "q")
+		named := amqp.Config{Properties: amqp.Table{"connection_name": "billing-3"}}
+		conn, err := nodetest.DialConfig("amqp://guest:guest@"+address(a.n, protocolAMQP), named)
+		succeed(t, err)
+		a.pass(3)
+		since := time.Now().UTC().Format(time.RFC3339) // the search begins at a state that was saved after the client had connected
+		nodetest.Send(t, conn, "q", "late")
+		succeed(t, conn.Close())
+		stop(t, a.n)
+		a.start()
+		if found, _ := a.find("queue=q&since=" + since); len(found.Messages) != 1 || found.Messages[0].Events[0].Client != "billing-3" {
+			t.Errorf("the search finds %+v", found.Messages)
 		}
 	})
 }

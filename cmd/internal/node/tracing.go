@@ -2,14 +2,12 @@ package node
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/tracing"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -39,17 +37,9 @@ func (n *Node) trace() (begin func(string, uint64, *message.Record) []byte, publ
 	if n.tracer == nil {
 		return nil, nil
 	}
-	var raised sync.Map // caches the groups that have feature.Tracing, because reading a level may block
 	return func(vhost string, group uint64, r *message.Record) []byte {
 		s := n.lookups.Sampling(n.tracer.Sampling(), vhost, group, r)
-		return n.tracer.Begin(s, r, func() bool {
-			_, ok := raised.Load(group)
-			if !ok && feature.Tracing.In(n.groups.Level(group)) {
-				raised.Store(group, true)
-				return true
-			}
-			return ok
-		})
+		return n.tracer.Begin(s, r)
 	}, n.tracer.Published
 }
 

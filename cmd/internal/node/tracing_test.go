@@ -14,7 +14,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/spans"
+	"github.com/understudy-mq/understudy/internal/spans"
 )
 
 // The ids of the trace and of the parent span that the tests' publishers send.

@@ -17,7 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/sidecar"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
-	"github.com/understudy-mq/understudy/cmd/spans"
+	"github.com/understudy-mq/understudy/internal/spans"
 )
 
 // ways has the clients that put a message with a traceparent into a queue, or take it out.

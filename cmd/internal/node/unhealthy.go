@@ -87,7 +87,7 @@ func (n *Node) servesInPart(since *time.Time) bool {
 	if since.IsZero() {
 		*since = time.Now()
 	}
-	prepared := n.loader.pending.Load() == nil && n.groups.Level(groups.System) > 0
+	prepared := n.loader.pending.Load() == nil
 	return n.unhealthy(n.groups.All()) != nil || (prepared && time.Since(*since) > lateGroupWait)
 }
 

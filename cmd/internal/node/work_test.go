@@ -12,7 +12,6 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/core"
-	"github.com/understudy-mq/understudy/core/entry"
 )
 
 var workSeeds = flag.Uint64("work-seeds", 1, "how many seeds TestWorkIsBoundedAtEveryEntrance tries")
@@ -32,19 +31,6 @@ func workOf(n *Node) (sum core.Work) {
 		})
 	}
 	return sum
-}
-
-// guarded starts a node and waits until the state machine enforces its limits on the work of a
-// command.
-func guarded(t *testing.T) *Node {
-	n := serving(t, settings(t, 1))
-	for _, g := range n.groups.All() {
-		eventually(t, "the feature level is raised", func() (yes bool) {
-			n.groups.View(g, func(m *core.Machine) { yes = m.Level() >= entry.LevelGuards })
-			return yes
-		})
-	}
-	return n
 }
 
 func channelOf(t *testing.T, client *amqp091.Connection) *amqp091.Channel {
@@ -104,7 +90,7 @@ var entrances = map[string]func(t *testing.T, n *Node, exchange, s string) error
 // that would take more than the work limit is refused with an error that names the limit.
 func TestWorkIsBoundedAtEveryEntrance(t *testing.T) {
 	t.Parallel()
-	n := guarded(t)
+	n := serving(t, settings(t, 1))
 	ch := channelOf(t, dial(t, n))
 	for seed := range *workSeeds {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -148,7 +134,7 @@ func TestWorkIsBoundedAtEveryEntrance(t *testing.T) {
 
 func TestAPipelineOfCostlyPublishesIsConfirmedAndArrivesInOrder(t *testing.T) {
 	t.Parallel()
-	n := guarded(t)
+	n := serving(t, settings(t, 1))
 	ch := channelOf(t, dial(t, n))
 	succeed(t, ch.ExchangeDeclare("x", "topic", true, false, false, false, nil))
 	bindQueues(t, ch, "x", 0, 4, nil, amqp091.Table{"x-selector": strings.Repeat("1+", 2000) + "1>0"})
@@ -174,7 +160,7 @@ func TestAPipelineOfCostlyPublishesIsConfirmedAndArrivesInOrder(t *testing.T) {
 
 // ringOfDeadLetters publishes to queues that all overflow into each other.
 func ringOfDeadLetters(t *testing.T) *Node {
-	n := guarded(t)
+	n := serving(t, settings(t, 1))
 	ch := channelOf(t, dial(t, n))
 	succeed(t, ch.ExchangeDeclare("ring", "fanout", true, false, false, false, nil))
 	bindQueues(t, ch, "ring", 0, 100, amqp091.Table{"x-max-length": int32(0), "x-dead-letter-exchange": "ring"}, nil)

@@ -3,6 +3,7 @@ package amqp10
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 )
 
 // Body validates a message's body and footer, which may arrive in pieces of any size. The zero
@@ -158,4 +159,23 @@ func LoneData(b []byte) (head int, size uint64, ok bool) {
 	}
 	size, n, err := announced(b[start:])
 	return start + n, size, err == nil
+}
+
+// Save returns the state of the check. Another release may read it.
+func (x *Body) Save() []byte {
+	state := append(binary.BigEndian.AppendUint64(nil, x.skip), byte(x.kind), 0)
+	if x.ended {
+		state[len(state)-1] = 1
+	}
+	return append(state, x.pending...)
+}
+
+// Restore reverses Save.
+func (x *Body) Restore(state []byte) error {
+	const fixed = 10
+	if len(state) < fixed {
+		return malformed("the state of its check is incomplete")
+	}
+	*x = Body{skip: binary.BigEndian.Uint64(state), kind: Section(state[8]), ended: state[9] != 0, pending: slices.Clone(state[fixed:])}
+	return nil
 }

@@ -13,5 +13,5 @@
 //
 // Concurrency: values and pure functions. A Body belongs to one goroutine.
 //
-// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
+// Not a supported API: the exported names exist for Understudy's own use, and may change.
 package amqp10

@@ -11,5 +11,5 @@
 // Concurrency: one goroutine writes. Each Reader and each Unsaved belongs to one goroutine at a
 // time, which may be any.
 //
-// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
+// Not a supported API: the exported names exist for Understudy's own use, and may change.
 package streams

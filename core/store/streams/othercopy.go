@@ -1,7 +1,7 @@
 package streams
 
 import (
-	"cmp"
+	"errors"
 	"math"
 	"slices"
 	"strings"
@@ -47,7 +47,7 @@ func (x *Stream) fillFromCopy(dir string) error {
 			}
 			following = x.set.firstHead(path)
 		}
-		if err := cmp.Or(w.searchFile(x.id, path, known), w.Flush()); err != nil {
+		if err := errors.Join(w.searchFile(x.id, path, known), w.Flush()); err != nil {
 			return err
 		}
 	}

@@ -1,7 +1,6 @@
 package streams
 
 import (
-	"cmp"
 	"errors"
 	"io"
 	"maps"
@@ -32,7 +31,7 @@ func (w *Filler) FillFromUnlisted(id uint64, stamps map[uint64]int64) error {
 	for _, name := range slices.Backward(names) { // a fill can rename only files that begin at or after its source
 		path := w.set.fs.PathJoin(x.dir, name)
 		if info, unknown := w.set.fs.Stat(path); unknown != nil || info.Size() != listed[path] {
-			err = cmp.Or(err, w.searchFile(id, path, known), w.Flush())
+			err = errors.Join(err, w.searchFile(id, path, known), w.Flush())
 		}
 	}
 	x.mu.Lock()

@@ -57,10 +57,21 @@ annotations: {{ toJson . }}
 {{ kindIs "string" . | ternary . (toJson .) }}
 {{- end }}
 
-{{/* Not empty if the plain AMQP port is off, which is the default with secret. YAML reads an unquoted off as false. */}}
+{{/* Not empty if the plain AMQP port is off, which is the default with a certificate for clients. YAML reads an unquoted off as false. */}}
 {{- define "understudy.onlyTLS" -}}
-{{- $amqp := .Values.settings | default dict | dig "amqp" (empty .Values.secret | ternary "on" "off") -}}
+{{- $amqp := .Values.settings | default dict | dig "amqp" (or .Values.secret .Values.tls.clientSecret | empty | ternary "on" "off") -}}
 {{ if has ($amqp | toString | lower) (list "off" "false" "no" "none" "") }}true{{ end }}
+{{- end }}
+
+{{/* Not empty if the settings let the peer port trust every caller. */}}
+{{- define "understudy.trustsPeers" -}}
+{{ if has (.Values.settings | default dict | dig "peer-secret-optional" false | toString | lower) (list "true" "on" "yes" "1") }}true{{ end }}
+{{- end }}
+
+{{/* Not empty if nodes join at the peer port, because the admin port would get the password without TLS. */}}
+{{- define "understudy.joinsAtPeerPort" -}}
+{{- $protected := or .Values.tls.nodeSecret (and .Values.peerSecret (not (include "understudy.trustsPeers" .))) -}}
+{{ if and $protected (not .Values.secret) (not .Values.tls.adminSecret) }}true{{ end }}
 {{- end }}
 
 {{/* A YAML map from each listener for MQTT or STOMP that the settings turn on to its port. */}}

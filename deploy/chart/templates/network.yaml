@@ -1,7 +1,7 @@
 {{- $policy := .Values.networkPolicy | default dict }}
 {{- if dig "enabled" true $policy }}
 {{- $name := .Release.Name }}
-# The peer port and the metrics port have no authentication.
+# The metrics port has no authentication, and only nodes need the peer port.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

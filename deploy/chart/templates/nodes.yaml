@@ -12,6 +12,10 @@
 {{- $_ := required "replication.tokenSecret: name a Secret with the sites' common token under the key token" $pair.tokenSecret }}
 {{- $_ := required "tls.nodeSecret: name a Secret with the nodes' certificate, because the sites connect over TLS" .Values.tls.nodeSecret }}
 {{- end }}
+{{- $ownSecret := .Values.settings | default dict | dig "peer-secret-file" "" }}
+{{- if not (or .Values.secret .Values.peerSecret .Values.tls.nodeSecret $ownSecret (include "understudy.trustsPeers" .)) }}
+{{- fail "peerSecret: name a Secret with a long random string under the key secret; if the running nodes have none, set settings.peer-secret-optional=true" }}
+{{- end }}
 {{- if include "understudy.onlyTLS" . }}
 {{- $_ := required "tls.clientSecret: name a Secret with the certificate for clients, because settings.amqp is off" $client }}
 {{- end }}
@@ -116,7 +120,11 @@ spec:
             - --link-advertise=$(POD).{{ $domain }}:7500
             {{- end }}
             {{- else }}
+            {{- if include "understudy.joinsAtPeerPort" . }}
+            - --join=peer://{{ $name }}-join.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:7400
+            {{- else }}
             - --join=http{{ if $admin }}s{{ end }}://{{ $name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:15672
+            {{- end }}
             {{- with .Values.siteName }}
             - --site-name={{ . }}
             {{- end }}
@@ -131,7 +139,7 @@ spec:
             - --tls-cert=/etc/understudy/{{ $client }}/tls.crt
             - --tls-key=/etc/understudy/{{ $client }}/tls.key
             {{- end }}
-            {{- if and .Values.secret (include "understudy.onlyTLS" .) }}
+            {{- if include "understudy.onlyTLS" . }}
             - --amqp=off
             {{- end }}
             {{- if and .Values.secret (not .Values.tls.nodeSecret) (not .Values.peerSecret) }}
@@ -180,6 +188,11 @@ spec:
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
             - name: UNDERSTUDY_HOST_NAME
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+            {{- /* This saves CPU by keeping a thread of the Go runtime awake. */}}
+            {{- if not (contains `"name":"GODEBUG"` (toJson .Values.extraEnv)) }}
+            - name: GODEBUG
+              value: schedtrace=2147483647
+            {{- end }}
             {{- range .Values.extraEnv }}
             - {{ toJson . }}
             {{- end }}
@@ -263,6 +276,18 @@ spec:
   ports:
     - {name: peer, port: 7400}
     - {name: metrics, port: 15692}
+{{- if include "understudy.joinsAtPeerPort" . }}
+---
+# The ready nodes, for a node that joins.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-join
+spec:
+  selector: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}}
+  ports:
+    - {name: peer, port: 7400}
+{{- end }}
 ---
 # The Service for clients.
 apiVersion: v1

@@ -1,6 +1,9 @@
 {{- with $domain := include "understudy.siteDomain" . }}
 {{- $name := $.Release.Name }}
 {{- $expose := $.Values.expose | default dict }}
+{{- if and (ne ($expose.type | default "LoadBalancer") "ClusterIP") (not $expose.sourceRanges) }}
+{{- fail "expose.sourceRanges: list the networks of the other site, the applications and the operators, such as {10.0.0.0/8}; {0.0.0.0/0} allows all" }}
+{{- end }}
 {{- /* Each pod has a Service, and so has the site as a whole, for which the pod's name is empty. */}}
 {{- $pods := list "" }}
 {{- range until (add $.Values.nodes $.Values.moreNodes | int) }}
@@ -17,7 +20,8 @@ kind: Service
 metadata:
   name: {{ $pod | default (printf "%s-site" $name) }}
   labels: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}, app.kubernetes.io/component: site}
-  annotations: {{ merge (dict "external-dns.alpha.kubernetes.io/hostname" $host) ($expose.annotations | default dict) | toJson }}
+  {{- /* ExternalDNS reads the first key since 0.22, and the second before. */}}
+  annotations: {{ merge (dict "external-dns.kubernetes.io/hostname" $host "external-dns.alpha.kubernetes.io/hostname" $host) ($expose.annotations | default dict) | toJson }}
 spec:
   type: {{ $expose.type | default "LoadBalancer" }}
   {{- with $expose.sourceRanges }}

@@ -36,6 +36,11 @@ if [ "${UNDERSTUDY_DATA:-}" = $data ] && [[ $volume/ != /var/lib/rabbitmq/* ]]; 
 	fi
 fi
 
+# This saves CPU by keeping a thread of the Go runtime awake. The tools do not get it, because it can print a line.
+case "${1:-} ${2:-}" in
+"rabbitmq-server "* | "understudy serve" | "understudy sidecar") export GODEBUG=${GODEBUG:-schedtrace=2147483647} ;;
+esac
+
 if [ "$EUID" = 0 ]; then
 	case ${1:-} in
 	rabbitmq-server | understudy)

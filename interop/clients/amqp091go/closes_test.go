@@ -7,12 +7,12 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 func TestOrderlyClosesReportNoErrorAndDoNotHang(t *testing.T) {
 	url := startBroker(t).url
-	for _, version := range []string{"v1.10.0", "v1.16.0"} {
+	for _, version := range []string{"v1.10.0", "v1.17.0"} {
 		t.Run(version, func(t *testing.T) {
 			dir := t.TempDir()
 			if err := os.CopyFS(dir, os.DirFS("programs/closes")); err != nil {

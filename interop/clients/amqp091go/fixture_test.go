@@ -10,13 +10,13 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 // timeout bounds every wait for something that must come.
-const timeout = harness.Patience
+const timeout = harness.Timeout
 
 // broker is the broker under test.
 type broker struct{ url string }

@@ -5,8 +5,8 @@ package amqp091go
 import (
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 func TestShippedIntegrationTestsOfTwoYearsAgoPass(t *testing.T) {

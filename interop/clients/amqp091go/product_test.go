@@ -5,7 +5,7 @@ import (
 
 	amqp10 "github.com/Azure/go-amqp"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func TestASettingBringsBackTheProductUnderstudyInBothProtocols(t *testing.T) {

@@ -5,7 +5,7 @@ package amqp091go
 import (
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func TestShippedIntegrationTestsPassThroughACutSidecar(t *testing.T) {

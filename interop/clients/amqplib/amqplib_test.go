@@ -5,8 +5,8 @@ import (
 	"os/exec"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 // The versions that are tested with.

@@ -5,7 +5,7 @@ package amqplib
 import (
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 func TestAmqplibOfTwoYearsAgo(t *testing.T) {

@@ -5,7 +5,7 @@ package amqplib
 import (
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func TestShippedTestsOfAmqplibPassThroughACutSidecar(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 // rabbitmq builds the programs with RabbitMQ's client, which is built on go-amqp.

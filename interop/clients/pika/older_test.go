@@ -5,7 +5,7 @@ package pika
 import (
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 func TestPikaOfTwoYearsAgo(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 // deployment says how the applications run.
@@ -59,7 +59,7 @@ func (a *application) awaitProgress() error {
 	for i, p := range a.processes {
 		goals[i] = p.successes.Load() + 10
 	}
-	return harness.Await(harness.Patience, func(context.Context) error {
+	return harness.Await(harness.Timeout, func(context.Context) error {
 		for i, p := range a.processes {
 			if p.role != server && p.successes.Load() < goals[i] {
 				return fmt.Errorf("the %s makes no progress", p.role)
@@ -73,7 +73,7 @@ func (a *application) awaitProgress() error {
 func (a *application) awaitEmptyQueues(n *harness.Node) error {
 	a.paused.Store(true)
 	defer a.paused.Store(false)
-	return harness.Await(harness.Patience, func(ctx context.Context) error {
+	return harness.Await(harness.Timeout, func(ctx context.Context) error {
 		for _, name := range []string{"jobs", "calls"} {
 			var q harness.Queue
 			if err := n.Get(ctx, "/api/queues/"+a.id+"/"+name, &q); err != nil {

@@ -17,8 +17,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/loopback"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // sites are a primary of three nodes and a standby of one, behind HAProxy. Only the vhost "/" waits for the standby.
@@ -98,7 +98,7 @@ func (s *sites) kill(t *testing.T) {
 }
 
 func (s *sites) restart(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
 	if code, err := s.serving.Terminate(ctx); err != nil || code != 0 {
 		t.Fatalf("stopping the node: exit code %d, error %v", code, err)
@@ -108,7 +108,7 @@ func (s *sites) restart(t *testing.T) {
 
 func (s *sites) startAgain(t *testing.T) {
 	must(t, s.serving.Start())
-	must(t, s.Source.WaitReady(harness.Patience))
+	must(t, s.Source.WaitReady(harness.Timeout))
 }
 
 func (s *sites) switchOver(t *testing.T) { s.takeOver(t, "switchover") }
@@ -119,7 +119,7 @@ func (s *sites) loseSite(t *testing.T) {
 }
 
 func (s *sites) takeOver(t *testing.T, how string) {
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
 	s.serving = s.Standby.Node(1)
 	_, err := s.serving.Promote(ctx, how)

@@ -15,10 +15,10 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/checker"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/testing/checker"
+	"github.com/understudy-mq/understudy/internal/testing/load"
 	"github.com/understudy-mq/understudy/interop/internal/encrypted"
-	"github.com/understudy-mq/understudy/interop/load"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var long = flag.Bool("long", false, "every fault for each kind of file, instead of one")
@@ -132,9 +132,9 @@ func (s *site) awaitRepair(n *harness.Node) {
 func (s *site) wantIntact(n *harness.Node) {
 	s.t.Helper()
 	_, err := n.Terminate(s.t.Context())
-	must(s.t, err, n.Start(), s.WaitReady(harness.Patience))
+	must(s.t, err, n.Start(), s.WaitReady(harness.Timeout))
 	s.withChannel(n, func(ch *amqp.Channel) {
-		ctx, cancel := context.WithTimeout(s.t.Context(), harness.Patience)
+		ctx, cancel := context.WithTimeout(s.t.Context(), harness.Timeout)
 		defer cancel()
 		must(s.t, ch.Qos(s.count, 0, false))
 		for name, arguments := range map[string]amqp.Table{"classic": nil, "stream": {"x-stream-offset": "first"}} {
@@ -197,7 +197,7 @@ func (s *site) damageEach(round int) {
 			s.awaitRepair(n)
 			s.t.Logf("%s, %s, killed %v: repaired after %.0f s", pattern, fault.name, killed, time.Since(began).Seconds())
 		}
-		must(s.t, s.WaitReady(harness.Patience))
+		must(s.t, s.WaitReady(harness.Timeout))
 		s.wantIntact(n)
 	}
 }
@@ -225,7 +225,7 @@ func TestEachKindOfFileIsDamagedUnderLoad(t *testing.T) {
 			l.StopProducers()
 			must(t, l.WaitEmpty(t.Context()))
 			l.StopConsumers()
-			must(t, l.Drain(t.Context()), s.Fingerprints(harness.Patience))
+			must(t, l.Drain(t.Context()), s.Fingerprints(harness.Timeout))
 			report := checker.Check(l.History, l.Single)
 			t.Log(report)
 			if !report.OK() {

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -41,19 +41,19 @@ func TestMQTTKeepsItsGuaranteesOverKillsAndAFailover(t *testing.T) {
 	check(err)
 	// kill kills and restarts the leader of the clients' Raft group, or a node after it.
 	kill := func(site *harness.Cluster, offset int) {
-		leader, _, err := site.WaitLeader(group, harness.Patience)
+		leader, _, err := site.WaitLeader(group, harness.Timeout)
 		check(err)
 		n := site.Node((leader-1+offset)%3 + 1)
 		do("wills " + n.MQTT)
 		n.Kill9()
 		do("progress")
 		check(n.Start())
-		check(site.WaitReady(harness.Patience))
+		check(site.WaitReady(harness.Timeout))
 	}
 	for _, offset := range []int{0, 1, 0, 2} {
 		kill(pair.Source, offset)
 	}
-	check(pair.WaitProtected(harness.Patience))
+	check(pair.WaitProtected(harness.Timeout))
 	for _, n := range pair.Source.Members() {
 		do("wills " + n.MQTT)
 	}
@@ -64,5 +64,5 @@ func TestMQTTKeepsItsGuaranteesOverKillsAndAFailover(t *testing.T) {
 	summary, _ := fleet.Line()
 	t.Log(summary)
 	fleet.Ends()
-	check(pair.Standby.Fingerprints(harness.Patience))
+	check(pair.Standby.Fingerprints(harness.Timeout))
 }

@@ -6,8 +6,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/rawlink"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/rawlink"
 )
 
 func must(t *testing.T, errs ...error) {
@@ -66,7 +66,7 @@ func TestAcknowledgementsBeforeACleanCloseSurviveKill9(t *testing.T) {
 		must(t, finish())
 	}
 	n.Kill9()
-	must(t, n.Start(), cluster.WaitReady(harness.Patience))
+	must(t, n.Start(), cluster.WaitReady(harness.Timeout))
 	ch := channel(t, n.URL())
 	for protocol := range receivers {
 		if _, found, err := ch.Get(protocol, true); found || err != nil {

@@ -1,4 +1,4 @@
-// Package durability counts the system calls with which a node writes a message to disk.
+// Package durability counts the system calls with which a node writes a message to disk, and checks what survives a kill.
 //
 // Guarantees: it detects a confirm that was sent before a majority had synced its batch, because
 // sequential publishes share no batch. It also detects a clean close that precedes the durability

@@ -11,7 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -82,7 +82,7 @@ func channel(t *testing.T, url string) *amqp.Channel {
 
 func publishOneByOne(t *testing.T, ch *amqp.Channel) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 5*harness.Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 5*harness.Timeout)
 	defer cancel()
 	for i := range publishes {
 		c, err := ch.PublishWithDeferredConfirm("", "sequential", false, false, amqp.Publishing{

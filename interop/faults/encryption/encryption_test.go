@@ -14,10 +14,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/checker"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/testing/checker"
+	"github.com/understudy-mq/understudy/internal/testing/load"
 	"github.com/understudy-mq/understudy/interop/internal/encrypted"
-	"github.com/understudy-mq/understudy/interop/load"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 const token = "a token of the encryption tests"
@@ -76,7 +76,7 @@ func TestNoPlaintextIsInDataFilesSnapshotsOrBackups(t *testing.T) {
 	standby := newSite(t, harness.Options{}).startEncrypted(primary.invite()...)
 	primary.publish(20, 40)
 	standby.follows(primary)
-	standby.run("link", "drill", "--keep", "1h")
+	standby.run("standby", "drill", "--keep", "1h")
 	harness.Eventually(primary.t, func(context.Context) error {
 		images, _ := filepath.Glob(primary.first().Data + "/images/*.json")
 		return until(len(images) > 0, "there is no image")
@@ -156,9 +156,9 @@ func TestPowerCutsDuringRotationLoseNothingAndReuseNoKeystream(t *testing.T) {
 	progress()
 	l.StopProducers()
 	l.StopConsumers()
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
-	must(t, l.Drain(ctx), s.Fingerprints(harness.Patience))
+	must(t, l.Drain(ctx), s.Fingerprints(harness.Timeout))
 	report := checker.Check(l.History, l.Single)
 	t.Logf("%v; %v; %d file keys", report, lost, len(sums))
 	if !report.OK() {
@@ -184,15 +184,16 @@ func TestSitesWithDifferentKeysFailOverAndRejoin(t *testing.T) {
 	if a, b := encrypted.StatusOf(t, east.first()), encrypted.StatusOf(t, west.first()); a.Key == b.Key || b.State != "on" {
 		t.Fatalf("the sites have %+v and %+v", a, b)
 	}
+	east.run("standby", "mode", "async")
 	west.KillAll()
 	east.publish(100, 103) // these messages are not replicated
 	east.KillAll()
-	west.start().run("link", "promote", "--yes")
+	west.start().run("standby", "promote", "--force")
 	west.publish(20, 30)
 	for _, n := range east.Members() {
 		must(t, n.Start())
 	}
-	west.run("link", "rejoin")
+	west.run("standby", "rejoin")
 	east.follows(west)
 
 	data := east.first().Data
@@ -201,7 +202,7 @@ func TestSitesWithDifferentKeysFailOverAndRejoin(t *testing.T) {
 	formers, _ := filepath.Glob(data + "/former/*")
 	for _, args := range [][]string{
 		{"encryption", "decrypt", tails[0]},
-		{"link", "lost-tail", "--data", formers[0], "--admin-url", "http://" + west.first().Admin},
+		{"standby", "lost-tail", "--data", formers[0], "--admin-url", "http://" + west.first().Admin},
 	} {
 		wantExit(t, 2, args, "is encrypted with key")
 		if got := strings.Count(wantExit(t, 0, append(args, east.keys.Args()...)), `"command":"Publish"`); got != 6 {
@@ -209,14 +210,14 @@ func TestSitesWithDifferentKeysFailOverAndRejoin(t *testing.T) {
 		}
 	}
 
-	east.run("link", "switchover")
+	east.run("standby", "switchover")
 	east.has(30)
 	if *long {
 		return
 	}
 	west.KillAll() // fail back, by rewinding a stopped node
 	source := east.first().Link
-	wantExit(t, 0, append([]string{"link", "rejoin", "--data", west.first().Data, "--source", source}, west.keys.Args()...),
+	wantExit(t, 0, append([]string{"standby", "rejoin", "--data", west.first().Data, "--source", source}, west.keys.Args()...),
 		"was rewound", "--encryption-key-file")
 	encrypted.WantOnlyCiphertext(t, west.first().Data, marker)
 	west.first().Without("--pair-file")

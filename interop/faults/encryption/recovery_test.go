@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
 	"github.com/understudy-mq/understudy/interop/internal/encrypted"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func TestAVhostIsRestoredFromAnEncryptedBackup(t *testing.T) {
@@ -32,7 +32,7 @@ func TestAnEncryptedSiteIsRevivedFromTheDataThatItsRejoinSetAside(t *testing.T) 
 	west := newSite(t, harness.Options{}).startEncrypted(east.invite()...)
 	west.follows(east)
 	east.KillAll()
-	west.run("standby", "promote", "--yes")
+	west.run("standby", "promote", "--force")
 	west.publish(10, 20)
 	var lost struct{ Cluster string }
 	must(t, west.first().Get(t.Context(), "/api/link", &lost))

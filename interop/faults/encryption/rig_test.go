@@ -13,8 +13,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
 	"github.com/understudy-mq/understudy/interop/internal/encrypted"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var (
@@ -99,7 +99,7 @@ func (s *site) run(args ...string) string {
 // invite creates a pairing invitation, and returns the arguments with which a standby uses it.
 func (s *site) invite() []string {
 	invitation := ""
-	for word := range strings.FieldsSeq(s.run("link", "invite")) { // the output has advice around the invitation
+	for word := range strings.FieldsSeq(s.run("standby", "invite")) { // the output has advice around the invitation
 		if len(word) > len(invitation) {
 			invitation = word
 		}
@@ -187,7 +187,7 @@ func (s *site) has(count int) {
 			s.t.Fatalf("the queue has %d messages, want %d: %v", q.Messages, count, err)
 		}
 		for name, arguments := range map[string]amqp.Table{queue: nil, stream: {"x-stream-offset": "first"}} {
-			ctx, cancel := context.WithTimeout(s.t.Context(), harness.Patience)
+			ctx, cancel := context.WithTimeout(s.t.Context(), harness.Timeout)
 			defer cancel()
 			deliveries, err := ch.ConsumeWithContext(ctx, name, "", false, false, false, false, arguments)
 			must(s.t, err)

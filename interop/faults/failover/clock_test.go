@@ -8,34 +8,20 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/checker"
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/upgrade"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
-// An older release continues cluster time from the last entry that it applied, so a follower that
-// was behind leads with a late clock. The next leader of this version corrects the clock, and
-// waiting messages expire early. This version must not have that lag. With -long, the releases are
-// measured.
+// If a follower that was behind continued cluster time from the last entry that it applied, it would lead with a late
+// clock. The next leader would correct that, and waiting messages would expire early.
 func TestAFollowerThatWasBehindDoesNotShortenATTL(t *testing.T) {
-	limits := map[string]time.Duration{harness.Binary(t): 50 * time.Millisecond}
-	if *long {
-		for _, r := range upgrade.Releases(t) {
-			limits[r.Binary(t)] = checker.ReleaseLag
-		}
-	}
-	for binary, limit := range limits {
-		early := earlyExpiry(t, binary)
-		t.Logf("%s: the message expired %v early", binary, early)
-		if early > limit {
-			t.Errorf("the limit is %v", limit)
-		}
+	if early := earlyExpiry(t); early > 50*time.Millisecond {
+		t.Errorf("the message expired %v early", early)
 	}
 }
 
 // earlyExpiry returns how early a message expires that node 2 stamps after it has followed with a
-// delay. Node 2 runs binary. Node 3 runs this version, and leads last.
-func earlyExpiry(t *testing.T, binary string) time.Duration {
+// delay. Node 3 leads last.
+func earlyExpiry(t *testing.T) time.Duration {
 	const ttl, delay = 3 * time.Second, 300 * time.Millisecond
 	must := func(err error) {
 		t.Helper()
@@ -43,12 +29,8 @@ func earlyExpiry(t *testing.T, binary string) time.Duration {
 			t.Fatal(err)
 		}
 	}
-	c := harness.Start(t, harness.Options{Nodes: 3, Binary: binary})
+	c := harness.Start(t, harness.Options{Nodes: 3})
 	defer c.Stop()
-	if binary != harness.Binary(t) {
-		must(c.Node(1).Replace(t.Context(), harness.Binary(t)))
-		must(c.Node(3).Replace(t.Context(), harness.Binary(t)))
-	}
 	conn, err := amqp.Dial(c.Node(1).URL())
 	must(err)
 	defer conn.Close()
@@ -77,11 +59,11 @@ func earlyExpiry(t *testing.T, binary string) time.Duration {
 	group, err := c.BusiestGroup(t.Context())
 	must(err)
 	lead := func(id int) {
-		must(harness.Await(harness.Patience, func(ctx context.Context) error {
+		must(harness.Await(harness.Timeout, func(ctx context.Context) error {
 			if leader, _ := c.Leader(ctx, group); leader == id {
 				return nil
 			}
-			_, err := c.Node(3).Command(ctx, "members", "transfer-leader", fmt.Sprint(group), fmt.Sprint(id))
+			_, err := c.Node(3).Command(ctx, "nodes", "transfer-leader", fmt.Sprint(group), fmt.Sprint(id))
 			return fmt.Errorf("node %d does not lead yet: %v", id, err)
 		}))
 	}
@@ -98,7 +80,7 @@ func earlyExpiry(t *testing.T, binary string) time.Duration {
 		if d.Headers["x-death"] == nil {
 			t.Fatal("the consumer was closed before the message expired")
 		}
-	case <-time.After(harness.Patience):
+	case <-time.After(harness.Timeout):
 		t.Fatal("the message did not expire")
 	}
 	return ttl - time.Since(sent)

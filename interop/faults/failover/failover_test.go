@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/checker"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/testing/checker"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // go test ./interop/faults/failover -timeout 40m -v -args -long [-runs=N] [-seed=S] [-only=FAULT]
@@ -68,7 +68,7 @@ func TestNothingConfirmedIsLostDuplicatedOrReorderedWhateverHappensToANode(t *te
 			cluster = nil
 		}
 		if cluster == nil {
-			cluster = clusterFor(t, f, first+uint64(i))
+			cluster = clusterFor(t, f)
 		}
 		res := runRound(t.Context(), t, cluster, i+1, f, first+uint64(i))
 		results = append(results, res)

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 	"github.com/understudy-mq/understudy/interop/upgrade"
 )
 
@@ -20,12 +20,9 @@ type fault struct {
 	// power is set if the fault needs nodes that can simulate a power cut.
 	power bool
 	lasts time.Duration // the duration, for faults that do not choose one
-	// released is set if the nodes start on an older release and end on this version.
+	// released is set if the nodes start on the previous release and end on this version.
 	released bool
-	// firstOrNewest restricts the starting version to the first and the two newest releases, because
-	// make ci does not build the others.
-	firstOrNewest bool
-	sites         bool // the fault makes the clients move to the standby
+	sites    bool // the fault makes the clients move to the standby
 }
 
 // faults lists the faults in the order in which the rounds use them.
@@ -47,7 +44,7 @@ var faults = []fault{
 }
 
 // rolled is the rolling upgrade that the short test run uses as its fault "upgrade".
-var rolled = fault{name: "upgrade", do: roll(1), released: true, firstOrNewest: true}
+var rolled = fault{name: "upgrade", do: roll(1), released: true}
 
 func named(name string) (fault, bool) {
 	for _, f := range faults {
@@ -208,7 +205,7 @@ func hang(ctx context.Context, r *round, victim int) (int, string, error) {
 		return victim, "", err
 	}
 	r.hold(ctx, r.fault.lasts)
-	err = harness.Await(harness.Patience, func(context.Context) error {
+	err = harness.Await(harness.Timeout, func(context.Context) error {
 		if served := r.load.History.Confirmed() - r.beganCount; served < confirmedMin {
 			return fmt.Errorf("only %d messages were confirmed while the disk of node %d hung", served, victim)
 		}
@@ -241,10 +238,10 @@ func syncsOf(ctx context.Context, n *harness.Node) (syncs, error) {
 func leaderTransfer(ctx context.Context, r *round) (int, string, error) {
 	to := r.follower()
 	r.begin()
-	cmd := exec.CommandContext(ctx, harness.Binary(r.t), "members", "transfer-leader", fmt.Sprint(r.group), fmt.Sprint(to),
+	cmd := exec.CommandContext(ctx, harness.Binary(r.t), "nodes", "transfer-leader", fmt.Sprint(r.group), fmt.Sprint(to),
 		"--admin-url", "http://"+r.cluster.Node(r.leader).Admin)
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return to, "", fmt.Errorf("members transfer-leader %d %d: %w: %s", r.group, to, err, out)
+		return to, "", fmt.Errorf("nodes transfer-leader %d %d: %w: %s", r.group, to, err, out)
 	}
 	r.hold(ctx, 2*time.Second)
 	return 0, fmt.Sprintf("leadership handed to node %d", to), nil
@@ -254,7 +251,7 @@ func leaderTransfer(ctx context.Context, r *round) (int, string, error) {
 // many as the argument back says, and upgrades those again.
 func roll(back int) func(context.Context, *round) (int, string, error) {
 	return func(ctx context.Context, r *round) (int, string, error) {
-		old := r.fault.release(r.t, r.seed)
+		old := upgrade.Previous(r.t)
 		now := harness.Binary(r.t)
 		runs := map[int]string{1: old.Binary(r.t), 2: old.Binary(r.t), 3: old.Binary(r.t)}
 		r.begin()
@@ -269,7 +266,6 @@ func roll(back int) func(context.Context, *round) (int, string, error) {
 				}
 			}
 		}
-		r.mixed.Rules.ReleasesUntil = r.mixed.History.Now()
 		return 0, fmt.Sprintf("3 nodes from %s to this version, %d of them back and forward again", old.Version, back), nil
 	}
 }
@@ -281,7 +277,7 @@ func tellOutdated(c *harness.Cluster, runs map[int]string, now string) error {
 		if binary != now {
 			continue
 		}
-		if err := harness.Await(harness.Patience, func(ctx context.Context) error {
+		if err := harness.Await(harness.Timeout, func(ctx context.Context) error {
 			var rows []struct {
 				Name     string
 				Outdated bool
@@ -302,20 +298,11 @@ func tellOutdated(c *harness.Cluster, runs map[int]string, now string) error {
 	return nil
 }
 
-// release returns the release on which the round with this seed starts.
-func (f fault) release(t testing.TB, seed uint64) upgrade.Release {
-	all := upgrade.Releases(t)
-	if f.firstOrNewest {
-		all = []upgrade.Release{all[0], all[len(all)-2], all[len(all)-1]}
-	}
-	return all[seed%uint64(len(all))]
-}
-
 // clusterFor starts the nodes that a fault needs.
-func clusterFor(t testing.TB, f fault, seed uint64) *harness.Cluster {
+func clusterFor(t testing.TB, f fault) *harness.Cluster {
 	o := harness.Options{Nodes: 3, Cuttable: f.power}
 	if f.released {
-		o.Binary = f.release(t, seed).Binary(t)
+		o.Binary = upgrade.Previous(t).Binary(t)
 	}
 	return harness.Start(t, o)
 }

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // The grown topology is a primary of seven nodes and two proxies whose groups keep moving, with a
@@ -43,7 +43,7 @@ var (
 		return victim, fmt.Sprintf("kill -9 of proxy %d", victim), err
 	}}
 	killStandby = fault{name: "kill-standby", do: func(ctx context.Context, r *round) (int, string, error) {
-		leader, _, err := r.sites.Standby.WaitLeader(r.group, harness.Patience)
+		leader, _, err := r.sites.Standby.WaitLeader(r.group, harness.Timeout)
 		if err != nil {
 			return 0, "", err
 		}
@@ -51,7 +51,7 @@ var (
 		r.begin()
 		victim.Kill9()
 		r.hold(ctx, 4*time.Second)
-		next, _, err := r.sites.Standby.WaitLeader(r.group, harness.Patience)
+		next, _, err := r.sites.Standby.WaitLeader(r.group, harness.Timeout)
 		r.noticed = fmt.Sprintf("the standby's leader %d -> %d", leader, next)
 		return 0, fmt.Sprintf("kill -9 of the standby's node %d", leader), errors.Join(err, victim.Start())
 	}}
@@ -62,7 +62,7 @@ var (
 		r.load.History.LoseSite()
 		r.mixed.History.LoseSite()
 		r.cluster = r.sites.Standby
-		return 0, "kill -9 of the primary", harness.Await(harness.Patience, func(ctx context.Context) error {
+		return 0, "kill -9 of the primary", harness.Await(harness.Timeout, func(ctx context.Context) error {
 			var p harness.Promotion
 			if err := r.cluster.Node(1).Get(ctx, "/api/link/promotion", &p); err != nil || p.Kind != "automatic" {
 				time.Sleep(time.Second / 4)
@@ -148,7 +148,7 @@ func moveOnce(ctx context.Context, c *harness.Cluster, group uint64, rng *rand.R
 // awaitNext waits until one more move of a replica has finished.
 func (m *moving) awaitNext() error {
 	before := m.moves.Load()
-	return harness.Await(harness.Patience, func(context.Context) error {
+	return harness.Await(harness.Timeout, func(context.Context) error {
 		if m.moves.Load() == before {
 			return errors.New("no group moves")
 		}
@@ -171,5 +171,5 @@ func (r *round) evaluateSites() error {
 	if r.sites == nil || r.fault.sites {
 		return nil
 	}
-	return errors.Join(r.sites.WaitEqual(harness.Patience), r.sites.WaitProtected(3*harness.Patience))
+	return errors.Join(r.sites.WaitEqual(harness.Timeout), r.sites.WaitProtected(3*harness.Timeout))
 }

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // The last round loses the primary. Its nodes then rejoin, pass a drill, and take the role back.
@@ -46,7 +46,7 @@ func failBack(ctx context.Context, sites *harness.Pair) error {
 		}
 	}
 	var rejoin struct{ State, Reason string }
-	err := harness.Await(3*harness.Patience, func(ctx context.Context) error {
+	err := harness.Await(3*harness.Timeout, func(ctx context.Context) error {
 		rejoin.Reason = "" // the response omits an empty reason
 		if err := sites.Standby.Node(1).Get(ctx, "/api/link/rejoin", &rejoin); err != nil || rejoin.State != "done" {
 			time.Sleep(time.Second / 2)
@@ -57,7 +57,7 @@ func failBack(ctx context.Context, sites *harness.Pair) error {
 	if err != nil || rejoin.Reason != "" {
 		return errors.Join(err, errors.New(rejoin.Reason))
 	}
-	if err := errors.Join(sites.WaitProtected(harness.Patience), sites.WaitEqual(harness.Patience)); err != nil {
+	if err := errors.Join(sites.WaitProtected(harness.Timeout), sites.WaitEqual(harness.Timeout)); err != nil {
 		return err
 	}
 	groups, err := proxy.Groups(ctx)
@@ -67,7 +67,7 @@ func failBack(ctx context.Context, sites *harness.Pair) error {
 		}
 	}
 	if err == nil {
-		_, err = proxy.Command(ctx, "link", "drill")
+		_, err = proxy.Command(ctx, "standby", "drill")
 	}
 	if err == nil {
 		_, err = proxy.Switchover(ctx, time.Second)

@@ -9,7 +9,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // residue is a queue of messages that stay unconsumed throughout a fault. A connection to each node
@@ -84,7 +84,7 @@ func (r *residue) publish(ch *amqp.Channel) error {
 		confirms = append(confirms, c)
 		r.sent++
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), harness.Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), harness.Timeout)
 	defer cancel()
 	for _, c := range confirms {
 		if ok, err := c.WaitContext(ctx); err != nil || !ok {

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/task"
-	"github.com/understudy-mq/understudy/interop/checker"
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/load"
+	"github.com/understudy-mq/understudy/internal/testing/checker"
+	"github.com/understudy-mq/understudy/internal/testing/load"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 const (
@@ -134,7 +134,7 @@ func (r *round) run(ctx context.Context, res *result) error {
 // evaluate returns the violations of a completed round.
 func (r *round) evaluate(res *result) error {
 	err := faultsOf(res)
-	if prints := r.cluster.Fingerprints(harness.Patience); prints != nil {
+	if prints := r.cluster.Fingerprints(harness.Timeout); prints != nil {
 		err = errors.Join(err, fmt.Errorf("fingerprints: %w", prints))
 	}
 	return err
@@ -182,13 +182,12 @@ func mixed(results []result) error {
 
 // prepare starts the loads, waits until they run steadily, and records the leader.
 func (r *round) prepare(ctx context.Context) error {
-	if err := r.cluster.WaitReady(harness.Patience); err != nil {
+	if err := r.cluster.WaitReady(harness.Timeout); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, harness.Patience)
+	ctx, cancel := context.WithTimeout(ctx, harness.Timeout)
 	defer cancel()
 	var err error
-	both := !r.fault.released // the first release supports only AMQP 0-9-1
 	addresses := urls(r.cluster)
 	share := 1
 	offset := 0
@@ -199,7 +198,7 @@ func (r *round) prepare(ctx context.Context) error {
 		addresses = append(addresses, r.sites.Standby.URLs()...)
 	}
 	r.load, err = load.Start(ctx, load.Options{
-		URLs: addresses, Rate: 400 / share, Seed: r.seed, BothProtocols: both, Offset: offset,
+		URLs: addresses, Rate: 400 / share, Seed: r.seed, BothProtocols: true, Offset: offset,
 		Queues: []load.Queue{
 			{Name: fmt.Sprintf("ordered-%d", r.seed), Producers: 2, Consumers: 1},
 			{Name: fmt.Sprintf("shared-%d", r.seed), Producers: 2, Consumers: 2},
@@ -210,7 +209,7 @@ func (r *round) prepare(ctx context.Context) error {
 	}
 	queues, rules := load.Mixture(fmt.Sprint(r.seed))
 	r.mixed, err = load.Start(ctx, load.Options{
-		URLs: addresses, Rate: mixedRate / share, Prefetch: 10, Seed: r.seed, BothProtocols: both, Queues: queues, Rules: rules,
+		URLs: addresses, Rate: mixedRate / share, Prefetch: 10, Seed: r.seed, BothProtocols: true, Queues: queues, Rules: rules,
 	})
 	if err != nil {
 		r.load.Stop()
@@ -229,7 +228,7 @@ func (r *round) steady(ctx context.Context) (err error) {
 	if r.residue, err = leaveResidue(urls(r.cluster), fmt.Sprintf("left-%d", r.seed)); err != nil {
 		return err
 	}
-	if err = r.progress(harness.Patience, steadyMin); err != nil {
+	if err = r.progress(harness.Timeout, steadyMin); err != nil {
 		return err
 	}
 	if r.group, err = r.cluster.BusiestGroup(ctx); err == nil {
@@ -239,7 +238,7 @@ func (r *round) steady(ctx context.Context) (err error) {
 }
 
 func (r *round) findLeader() (err error) {
-	r.leader, r.term, err = r.cluster.WaitLeader(r.group, harness.Patience)
+	r.leader, r.term, err = r.cluster.WaitLeader(r.group, harness.Timeout)
 	return err
 }
 
@@ -272,10 +271,10 @@ func (r *round) follower() int {
 // recover waits until the repaired cluster's nodes are ready, and further messages have been
 // confirmed and delivered.
 func (r *round) recover() error {
-	if err := r.cluster.WaitReady(harness.Patience); err != nil {
+	if err := r.cluster.WaitReady(harness.Timeout); err != nil {
 		return fmt.Errorf("after the fault: %w", err)
 	}
-	if err := r.progress(harness.Patience, confirmedMin); err != nil {
+	if err := r.progress(harness.Timeout, confirmedMin); err != nil {
 		return fmt.Errorf("after the fault: %w", err)
 	}
 	return nil
@@ -296,17 +295,17 @@ func (r *round) progress(timeout time.Duration, n int64) error {
 
 // settle ends the load and empties the queues.
 func (r *round) settle(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, harness.Patience)
+	ctx, cancel := context.WithTimeout(ctx, harness.Timeout)
 	defer cancel()
 	r.load.StopProducers()
 	r.mixed.StopProducers()
 	err := r.load.WaitEmpty(ctx)
 	r.load.StopConsumers()
 	r.mixed.StopConsumers()
-	if prints := r.cluster.Fingerprints(harness.Patience); prints != nil {
+	if prints := r.cluster.Fingerprints(harness.Timeout); prints != nil {
 		err = errors.Join(err, fmt.Errorf("fingerprints with messages left in a queue: %w", prints))
 	}
-	drain, cancel := context.WithTimeout(context.Background(), harness.Patience)
+	drain, cancel := context.WithTimeout(context.Background(), harness.Timeout)
 	defer cancel()
 	return errors.Join(err, r.load.Drain(drain), r.mixed.Drain(drain), r.mixed.Delete(drain), r.residue.letGo(),
 		r.load.Anywhere(drain, r.residue.collect), r.load.Delete(drain))
@@ -342,8 +341,8 @@ func (r *round) firstAfter(victim int) (confirm, delivery time.Duration) {
 				continue
 			}
 			fresh[a.ID] = true
-			if a.Fate == checker.Confirmed && survivor(a.Node) {
-				first(&confirm, a.FateAt)
+			if a.Outcome == checker.Confirmed && survivor(a.Node) {
+				first(&confirm, a.OutcomeAt)
 			}
 		}
 	}
@@ -363,8 +362,8 @@ func (r *round) longestPause(victim int) time.Duration {
 	at := []checker.Time{r.began, max(r.began, r.healed)}
 	for _, p := range r.load.History.Producers {
 		for _, a := range p.Attempts {
-			if a.Fate == checker.Confirmed && a.Node+1 != victim && a.FateAt > r.began && a.FateAt < r.healed {
-				at = append(at, a.FateAt)
+			if a.Outcome == checker.Confirmed && a.Node+1 != victim && a.OutcomeAt > r.began && a.OutcomeAt < r.healed {
+				at = append(at, a.OutcomeAt)
 			}
 		}
 	}
@@ -404,9 +403,9 @@ func (r *round) confirmTimes() (before, during time.Duration) {
 	var was, is []time.Duration
 	for _, p := range r.load.History.Producers {
 		for _, a := range p.Attempts {
-			switch took := time.Duration(a.FateAt - a.At); {
-			case a.Fate != checker.Confirmed:
-			case a.FateAt < r.began:
+			switch took := time.Duration(a.OutcomeAt - a.At); {
+			case a.Outcome != checker.Confirmed:
+			case a.OutcomeAt < r.began:
 				was = append(was, took)
 			case a.At > r.began && time.Duration(a.At-r.began) < 5*time.Second:
 				is = append(is, took)

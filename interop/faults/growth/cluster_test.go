@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/checker"
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/load"
+	"github.com/understudy-mq/understudy/internal/testing/checker"
+	"github.com/understudy-mq/understudy/internal/testing/load"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // operator administers a cluster through one node, with the command line.
@@ -23,7 +23,7 @@ type operator struct {
 
 // try runs a subcommand, and returns its standard output. An error has its standard error.
 func (o operator) try(command string) (string, error) {
-	ctx, cancel := context.WithTimeout(o.t.Context(), 2*harness.Patience)
+	ctx, cancel := context.WithTimeout(o.t.Context(), 2*harness.Timeout)
 	defer cancel()
 	var complaint strings.Builder
 	cmd := exec.CommandContext(ctx, harness.Binary(o.t), append(strings.Fields(command), "--admin-url", "http://"+o.node.Admin)...)
@@ -141,7 +141,7 @@ func (l vhostLoads) advance() {
 func (l vhostLoads) finish() {
 	l.t.Helper()
 	l.advance()
-	ctx, cancel := context.WithTimeout(l.t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(l.t.Context(), harness.Timeout)
 	defer cancel()
 	for _, one := range l.all {
 		one.StopProducers()

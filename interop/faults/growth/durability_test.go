@@ -14,7 +14,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // confirmUntil publishes numbered messages one at a time. After count of them it calls fault while
@@ -104,7 +104,7 @@ func TestTheMemoryClassLosesOnlyItsLastWritesAndOnlyWithAllPower(t *testing.T) {
 		for _, n := range c.Members() {
 			must(t, n.Start())
 		}
-		must(t, c.WaitReady(harness.Patience))
+		must(t, c.WaitReady(harness.Timeout))
 		return ages[min(keptInOrder(t, first.URL(), queue), len(ages)):]
 	}
 	cut := func(nodes ...*harness.Node) {

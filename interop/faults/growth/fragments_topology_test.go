@@ -13,7 +13,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // Nodes are killed while a client declares and binds queues. Every queue that exists afterwards
@@ -50,7 +50,7 @@ func TestFragmentsKeepOneTopologyOverKillsADrillAndARestore(t *testing.T) {
 		})
 		n.Kill9()
 		<-ended
-		must(t, errors.Join(n.Start(), c.WaitReady(harness.Patience)))
+		must(t, errors.Join(n.Start(), c.WaitReady(harness.Timeout)))
 	}
 	publish := func(n *harness.Node, rounds int) {
 		t.Helper()
@@ -75,8 +75,8 @@ func TestFragmentsKeepOneTopologyOverKillsADrillAndARestore(t *testing.T) {
 		})
 	}
 	publish(c.Node(1), 1)
-	must(t, p.WaitCaughtUp(harness.Patience))
-	if report := (operator{t, p.Standby.Node(1)}).run("link drill"); !strings.Contains(report, "in 2 of 2 vhosts") {
+	must(t, p.WaitCaughtUp(harness.Timeout))
+	if report := (operator{t, p.Standby.Node(1)}).run("standby drill"); !strings.Contains(report, "in 2 of 2 vhosts") {
 		t.Errorf("the drill:\n%s", report)
 	}
 

@@ -8,8 +8,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
 	"github.com/understudy-mq/understudy/interop/internal/encrypted"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // openChannel connects to a node, and declares the queue "q" on a channel with confirms.
@@ -28,7 +28,7 @@ func openChannel(t *testing.T, n *harness.Node, properties amqp.Table) *amqp.Cha
 
 func publishConfirmed(t *testing.T, ch *amqp.Channel, body string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
 	confirm, err := ch.PublishWithDeferredConfirm("", "q", false, false, amqp.Publishing{Body: []byte(body)})
 	must(t, err)
@@ -40,7 +40,7 @@ func publishConfirmed(t *testing.T, ch *amqp.Channel, body string) {
 // consumeSome starts a consumer of "q", and returns its first deliveries.
 func consumeSome(t *testing.T, ch *amqp.Channel, count int) (list []amqp.Delivery) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
 	deliveries, err := ch.Consume("q", "consumer", false, false, false, false, nil)
 	must(t, err)

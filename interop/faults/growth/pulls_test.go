@@ -11,7 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // jobs is the name of a fragmented vhost, and of its queue.
@@ -31,22 +31,22 @@ func TestAPullThatAnAsynchronousStandbyLacksIsReportedAndRecovered(t *testing.T)
 			t.Fatal("a message is not confirmed: ", err)
 		}
 	}
-	must(t, p.WaitCaughtUp(harness.Patience))
+	must(t, p.WaitCaughtUp(harness.Timeout))
 	p.CutLinks()
 	deliveries, err := consumer.Consume(jobs, "", false, false, false, false, nil)
 	must(t, err)
 	for range bodies {
 		select {
 		case <-deliveries:
-		case <-time.After(harness.Patience):
+		case <-time.After(harness.Timeout):
 			t.Fatal("no message is pulled")
 		}
 	}
 	former.Kill9()
-	if out := next.run("link promote"); !strings.Contains(out, "Fragmented vhosts: jobs.") {
+	if out := next.run("standby promote --force"); !strings.Contains(out, "Fragmented vhosts: jobs.") {
 		t.Errorf("the report does not warn of pulls:\n%s", out)
 	}
-	next.run("link lost-tail --data %s --amqp-url %s --into lost", former.Data, next.node.URL())
+	next.run("standby lost-tail --data %s --amqp-url %s --into lost", former.Data, next.node.URL())
 	client, err := amqp.Dial(next.node.URL() + "lost")
 	must(t, err)
 	defer client.Close()

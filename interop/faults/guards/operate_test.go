@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/loopback"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 const token = "a-token-that-is-long-enough-for-the-link\n"
@@ -48,7 +48,7 @@ func TestARestoredNodeAdvertisesTheAddressThatItIsStartedWith(t *testing.T) {
 	run(t, backup...)
 	n := restored(t, backup)
 	harness.Eventually(t, func(context.Context) error {
-		if out := run(t, "members", "list", "--admin-url", "http://"+n.Admin); !strings.Contains(out, n.Peer) {
+		if out := run(t, "nodes", "list", "--admin-url", "http://"+n.Admin); !strings.Contains(out, n.Peer) {
 			return fmt.Errorf("%s is not among the members:\n%s", n.Peer, out)
 		}
 		return nil

@@ -11,7 +11,7 @@ import (
 	amqp10 "github.com/Azure/go-amqp"
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func shovel(t *testing.T, n *harness.Node, vhost, fields string) error {
@@ -97,7 +97,7 @@ func TestWithSyncAShovelDuplicatesNothingOverAFailover(t *testing.T) {
 	check(t, shovel(t, primary, "%2F", `"src-uri":"amqp://","src-queue":"out","dest-queue":"in","dest-uri":"`+remote(t, destination)+`"`))
 	send(t, ch, "out", "first")
 	receive(t, "in", far)
-	check(t, p.WaitCaughtUp(harness.Patience))
+	check(t, p.WaitCaughtUp(harness.Timeout))
 
 	p.CutLinks()
 	check(t, ch.Publish("", "out", false, false, amqp.Publishing{Body: []byte("once")}))

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var (
@@ -64,7 +64,7 @@ func (r *rig) pass(t *testing.T, s state) {
 	if s.noSwitchover {
 		for _, n := range live(r.standby) {
 			if ok, why := planned(t, n); ok || why == "" {
-				t.Errorf("link plan on node %d promises a switchover", n.ID)
+				t.Errorf("standby plan on node %d promises a switchover", n.ID)
 			}
 		}
 	}

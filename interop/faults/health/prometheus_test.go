@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/load"
+	"github.com/understudy-mq/understudy/internal/loopback"
+	"github.com/understudy-mq/understudy/internal/testing/load"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 const monitoring = "../../../deploy/monitoring/"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // rig is a primary and its standby. The tests cause problems in it one after the other.
@@ -46,6 +46,7 @@ func startRig(t *testing.T, s shape) *rig {
 		Nodes: s.primary, LinkTokens: token, Args: args, Cuttable: s.faults, Env: []string{"POWERCUT_FAULTS=1"},
 	})
 	must(t, primary.Node(1).Put(t.Context(), "/api/queues/%2F/work", `{"durable":true}`))
+	must(t, primary.Node(1).Put(t.Context(), "/api/global-parameters/replication-mode", `{"value":{"link-confirm":"async"}}`))
 	var sources []string
 	for _, n := range primary.Members() {
 		sources = append(sources, n.Link)

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // cause puts the clusters into a bad state. It returns the health that the nodes must report, and a
@@ -48,7 +48,7 @@ var groups = []struct {
 func inPrimary(w want) expectation { return sides(w, want{problem: "primary-unhealthy", says: w.says}) }
 
 func leaderPaused(t *testing.T, r *rig) (expectation, func()) {
-	id, _, err := r.primary.WaitLeader(0, harness.Patience)
+	id, _, err := r.primary.WaitLeader(0, harness.Timeout)
 	must(t, err)
 	victim := r.primary.Node(id)
 	must(t, victim.Pause())
@@ -99,7 +99,7 @@ func applyStalled(t *testing.T, r *rig) (expectation, func()) {
 func standbyGone(t *testing.T, r *rig) (expectation, func()) {
 	var s status
 	must(t, r.primary.Node(1).Get(t.Context(), "/api/status", &s))
-	forget := []string{"link", "forget", s.Replication[0].Name, "--admin-url", "http://" + r.primary.Node(1).Admin}
+	forget := []string{"standby", "forget", s.Replication[0].Name, "--admin-url", "http://" + r.primary.Node(1).Admin}
 	if out, code := understudy(t.Context(), t, forget...); code != 1 || !strings.Contains(out, "is connected") {
 		t.Errorf("forgetting a connected standby: exit code %d, %s", code, out)
 	}

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // status is /api/status, which the web UI renders.
@@ -107,7 +107,7 @@ func checkRefusals(ctx context.Context, t *testing.T, n *harness.Node, w want) e
 	err := errors.Join(
 		route(ctx, n, "/api/status", false, w.problem, w.says), route(ctx, n, "/health/active", false, w.says),
 		route(ctx, n, "/health/cluster", false, w.problem), route(ctx, n, "/metrics", true, w.problem, `verdict="critical"} 1`))
-	for _, command := range []string{"status", "link status", "link plan", "problems --check"} {
+	for _, command := range []string{"status", "standby status", "standby plan", "problems --check"} {
 		if err != nil {
 			break
 		}
@@ -171,12 +171,6 @@ func route(ctx context.Context, n *harness.Node, path string, ok bool, texts ...
 	return nil
 }
 
-// awaitRoute waits until a route answers with a text.
-func awaitRoute(t *testing.T, n *harness.Node, path, text string) {
-	t.Helper()
-	harness.Eventually(t, func(ctx context.Context) error { return route(ctx, n, path, true, text) })
-}
-
 func containsAll(text string, parts []string) bool {
 	return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(text, part) })
 }
@@ -189,7 +183,8 @@ func checkCommands(ctx context.Context, t *testing.T, n *harness.Node, s *status
 		texts = []string{"(" + s.Problems[0].ID + ",", s.Problems[0].Remedy}
 	}
 	for command, exit := range map[string]int{
-		"status": 0, "link status": 0, "link plan": 0, "problems --check": map[string]int{"ok": 0, "warning": 1, "critical": 2}[s.Verdict],
+		"status": 0, "standby status": 0, "standby plan": 0,
+		"problems --check": map[string]int{"ok": 0, "warning": 1, "critical": 2}[s.Verdict],
 	} {
 		out, code := understudy(ctx, t, append(strings.Fields(command), "--admin-url", "http://"+n.Admin)...)
 		if code != exit || !containsAll(out, texts) || (len(s.Problems) > 0 && strings.Contains(out, well)) {
@@ -199,15 +194,15 @@ func checkCommands(ctx context.Context, t *testing.T, n *harness.Node, s *status
 	return nil
 }
 
-// planned reports whether link plan promises a switchover, and why not.
+// planned reports whether standby plan promises a switchover, and why not.
 func planned(t *testing.T, n *harness.Node) (bool, string) {
 	var p struct {
 		Planned bool
 		Missing []string
 	}
-	out, _ := understudy(t.Context(), t, "link", "plan", "--json", "--admin-url", "http://"+n.Admin)
+	out, _ := understudy(t.Context(), t, "standby", "plan", "--json", "--admin-url", "http://"+n.Admin)
 	if err := json.Unmarshal([]byte(out), &p); err != nil {
-		t.Fatalf("link plan: %v: %s", err, out)
+		t.Fatalf("standby plan: %v: %s", err, out)
 	}
 	return p.Planned, strings.Join(p.Missing, " ")
 }

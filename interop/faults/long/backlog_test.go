@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func TestABacklogOfTwoMillionStaysSmallAndComesBackInOrder(t *testing.T) {

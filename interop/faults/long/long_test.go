@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // go test ./interop/faults/long -count=1 -timeout 40m -v -args -long
@@ -78,7 +78,7 @@ func largest(n *harness.Node) (stop func() int64) {
 func ready(t *testing.T, n *harness.Node) time.Duration {
 	t.Helper()
 	begin := time.Now()
-	ctx, cancel := context.WithTimeout(context.Background(), harness.Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), harness.Timeout)
 	defer cancel()
 	must(t, n.WaitReady(ctx))
 	return time.Since(begin)

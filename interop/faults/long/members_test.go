@@ -8,18 +8,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/checker"
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/load"
+	"github.com/understudy-mq/understudy/internal/testing/checker"
+	"github.com/understudy-mq/understudy/internal/testing/load"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func TestADeadNodeIsReplacedUnderLoad(t *testing.T) {
 	// Run without the harness's proxies, because a joining node advertises one address to all peers.
 	c := harness.Start(t, harness.Options{Nodes: 3, Spare: 1, Direct: true})
-	ctx, cancel := context.WithTimeout(t.Context(), 3*harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*harness.Timeout)
 	defer cancel()
 	group := uint64(1)
-	leader, _, err := c.WaitLeader(group, harness.Patience)
+	leader, _, err := c.WaitLeader(group, harness.Timeout)
 	must(t, err)
 	dead := leader%3 + 1
 	helper, spare := c.Node(leader), c.Node(4)
@@ -37,7 +37,7 @@ func TestADeadNodeIsReplacedUnderLoad(t *testing.T) {
 	must(t, spare.Start("--join", "http://"+helper.Admin))
 	t.Logf("node 4 ready %.1f s after its start", ready(t, spare).Seconds())
 	members(t, helper, "promote", fmt.Sprint(spare.ID))
-	members(t, helper, "remove", fmt.Sprint(dead))
+	members(t, helper, "delete", fmt.Sprint(dead))
 	progress(t, l, 500)
 
 	// The new node must be a working voter: a majority remains after another old node dies.
@@ -45,7 +45,7 @@ func TestADeadNodeIsReplacedUnderLoad(t *testing.T) {
 	c.Node(other).Kill9()
 	progress(t, l, 500)
 	must(t, c.Node(other).Start())
-	must(t, c.WaitReady(harness.Patience))
+	must(t, c.WaitReady(harness.Timeout))
 	l.StopProducers()
 	must(t, l.WaitEmpty(ctx))
 	l.StopConsumers()
@@ -55,7 +55,7 @@ func TestADeadNodeIsReplacedUnderLoad(t *testing.T) {
 	if !report.OK() {
 		t.Errorf("the checker found faults:\n%s", strings.Join(report.Examples, "\n"))
 	}
-	must(t, c.Fingerprints(harness.Patience))
+	must(t, c.Fingerprints(harness.Timeout))
 }
 
 // progress waits until n more messages are confirmed and delivered.
@@ -77,11 +77,11 @@ func members(t *testing.T, n *harness.Node, args ...string) {
 	begin := time.Now()
 	harness.Eventually(t, func(ctx context.Context) error {
 		cmd := exec.CommandContext(ctx, harness.Binary(t),
-			append(append([]string{"members"}, args...), "--admin-url", "http://"+n.Admin)...)
+			append(append([]string{"nodes"}, args...), "--admin-url", "http://"+n.Admin)...)
 		if out, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("members %s: %w: %s", strings.Join(args, " "), err, out)
+			return fmt.Errorf("nodes %s: %w: %s", strings.Join(args, " "), err, out)
 		}
 		return nil
 	})
-	t.Logf("members %s took %.1f s", strings.Join(args, " "), time.Since(begin).Seconds())
+	t.Logf("nodes %s took %.1f s", strings.Join(args, " "), time.Since(begin).Seconds())
 }

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/checker"
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/load"
+	"github.com/understudy-mq/understudy/internal/testing/checker"
+	"github.com/understudy-mq/understudy/internal/testing/load"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var overload = flag.Duration("overload", 0, "the length of the overload; 0 leaves that test out")
@@ -36,7 +36,7 @@ func TestFullOverloadOnHealthyNodesMovesNothing(t *testing.T) {
 		}
 		return err
 	})
-	must(t, p.WaitProtected(harness.Patience))
+	must(t, p.WaitProtected(harness.Timeout))
 	before := standing(t, p, sidecar)
 	rounds := max(2, int(*overload/overloadRound))
 	for round := range rounds {
@@ -56,7 +56,7 @@ func TestFullOverloadOnHealthyNodesMovesNothing(t *testing.T) {
 		logWaits(t, p.Source.Node(1))
 		finishOverload(t, l)
 	}
-	must(t, p.WaitProtected(harness.Patience))
+	must(t, p.WaitProtected(harness.Timeout))
 }
 
 // standing describes everything that an overload must not change.
@@ -88,7 +88,7 @@ func logWaits(t *testing.T, n *harness.Node) {
 }
 
 func finishOverload(t *testing.T, l *load.Load) {
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
 	l.StopProducers()
 	must(t, l.WaitEmpty(ctx))

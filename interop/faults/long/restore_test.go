@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/checker"
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/load"
+	"github.com/understudy-mq/understudy/internal/testing/checker"
+	"github.com/understudy-mq/understudy/internal/testing/load"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // All vhosts share one Raft group, so the restore competes with the other vhost's clients.
@@ -46,8 +46,8 @@ func TestAVhostOfAMillionMessagesIsRestoredBesideItsOriginalUnderLoad(t *testing
 	checkUndisturbed(t, clients)
 	checkAtOrBelow(t, "peak memory of a node", must1(t)(node.VmHWM()), 600<<20)
 
-	must(t, pair.WaitCaughtUp(harness.Patience))
-	must(t, pair.WaitEqual(harness.Patience))
+	must(t, pair.WaitCaughtUp(harness.Timeout))
+	must(t, pair.WaitEqual(harness.Timeout))
 	must(t, tr.consume(vhostURL(pair.Source.Node(2), "again")))
 	awaitOrders(t, node, "again", 0)
 	awaitOrders(t, node, "shop", tr.messages)
@@ -63,7 +63,7 @@ func checkUndisturbed(t *testing.T, clients *load.Load) {
 	var slowest time.Duration
 	for _, p := range clients.History.Producers {
 		for _, a := range p.Attempts {
-			slowest = max(slowest, time.Duration(a.FateAt-a.At))
+			slowest = max(slowest, time.Duration(a.OutcomeAt-a.At))
 		}
 	}
 	report := checker.Check(clients.History, clients.Single)

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func TestAFollowerFarBehindCatchesUpAndServesClients(t *testing.T) {
@@ -17,7 +17,7 @@ func TestAFollowerFarBehindCatchesUpAndServesClients(t *testing.T) {
 	ctx := t.Context()
 	group, err := c.BusiestGroup(ctx)
 	must(t, err)
-	leader, _, err := c.WaitLeader(group, harness.Patience)
+	leader, _, err := c.WaitLeader(group, harness.Timeout)
 	must(t, err)
 	victim := leader%3 + 1
 	had := c.Applied(ctx, victim, group)
@@ -36,17 +36,17 @@ func TestAFollowerFarBehindCatchesUpAndServesClients(t *testing.T) {
 
 	must(t, c.Node(victim).Start())
 	t.Logf("node %d ready %.1f s after its restart", victim, ready(t, c.Node(victim)).Seconds())
-	must(t, c.Fingerprints(harness.Patience))
+	must(t, c.Fingerprints(harness.Timeout))
 	must(t, kept.consume(c.Node(victim).URL()))
 	after := traffic{queue: "after", messages: 1000, bytes: 100}
 	must(t, after.pass(c.Node(victim).URL(), c.Node(victim).URL()))
-	must(t, c.Fingerprints(harness.Patience))
+	must(t, c.Fingerprints(harness.Timeout))
 }
 
 // logBegins waits until the leader has truncated its log beyond the follower's last entry, so that
 // the follower needs a snapshot.
 func logBegins(ctx context.Context, c *harness.Cluster, leader int, group, had uint64) error {
-	return harness.Await(harness.Patience, func(context.Context) error {
+	return harness.Await(harness.Timeout, func(context.Context) error {
 		metrics, err := c.Node(leader).Metrics(ctx)
 		if err != nil {
 			return err

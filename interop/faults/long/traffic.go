@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
 // window bounds the publishes that are not confirmed.

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
-const timeout = harness.Patience
+const timeout = harness.Timeout
 
 // api sends a request that is to succeed.
 func api(t *testing.T, n *harness.Node, method, path, body string) {

@@ -11,8 +11,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
 // timeout bounds each activity.
@@ -82,7 +82,7 @@ func (b *backlog) publish(messages, size int, block func(first int) []byte) (con
 		return 0, err
 	}
 	defer f.Close()
-	f.Patience = harness.Patience
+	f.Timeout = harness.Timeout
 	for _, method := range []string{"channel.open", "confirm.select"} {
 		if _, err := f.Call(method+"-ok", 1, method); err != nil {
 			return 0, err
@@ -140,7 +140,7 @@ func (d *drainer) consume(name string) error {
 		return err
 	}
 	defer c.Close()
-	idle := time.AfterFunc(harness.Patience, func() { _ = c.Close() })
+	idle := time.AfterFunc(harness.Timeout, func() { _ = c.Close() })
 	defer idle.Stop()
 	err = c.Consume(name, 4000)
 	for err == nil && d.missing > 0 && d.wrong == nil {
@@ -150,7 +150,7 @@ func (d *drainer) consume(name string) error {
 		}
 		d.wrong = d.take(m)
 		if m.Tag%1000 == 0 || d.missing == 0 || !c.Pending() {
-			idle.Reset(harness.Patience)
+			idle.Reset(harness.Timeout)
 			c.Ack(m.Tag, true)
 			err = c.Flush()
 		}

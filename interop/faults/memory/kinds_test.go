@@ -7,7 +7,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
 const (

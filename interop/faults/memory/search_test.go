@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var (
@@ -138,7 +138,7 @@ func runCase(t *testing.T, k kind, l layout, messages int, steps ...step) {
 	for _, x := range steps {
 		s.run(x)
 	}
-	must(t, s.pair.Source.Fingerprints(harness.Patience))
+	must(t, s.pair.Source.Fingerprints(harness.Timeout))
 	if s.pair.Standby.Node(1).Running() {
 		must(t, s.pair.WaitEqual(timeout))
 	}

@@ -14,8 +14,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
 const (
@@ -50,6 +50,7 @@ func startSite(t *testing.T, k kind, members int, limit int64) *site {
 		Args: []string{"--groups", "1", "--history-bytes", "96MiB", "--memory-high-bytes", strconv.FormatInt(limit*alarmPercent/100, 10)},
 	})
 	must(t, s.pair.StartSource())
+	must(t, s.pair.ChooseAsync())
 	s.first = s.pair.Source.Node(1)
 	s.backlog = backlog{kind: k, url: s.first.URL()}
 	var watcher sync.WaitGroup
@@ -91,7 +92,7 @@ func (s *site) checkPeak(activity string) int64 {
 }
 
 func (s *site) put(path, body string) error {
-	return harness.Await(harness.Patience, func(ctx context.Context) error { return s.first.Put(ctx, path, body) })
+	return harness.Await(harness.Timeout, func(ctx context.Context) error { return s.first.Put(ctx, path, body) })
 }
 
 func (s *site) restart() error {
@@ -108,7 +109,7 @@ func (s *site) awaitReady(n *harness.Node) error {
 // backUp begins backups to a new directory, and waits until the first one is complete.
 func (s *site) backUp() error {
 	var before, now struct{ State, Backup, Error string }
-	err := harness.Await(harness.Patience, func(ctx context.Context) error { return s.first.Get(ctx, "/api/backup", &before) })
+	err := harness.Await(harness.Timeout, func(ctx context.Context) error { return s.first.Get(ctx, "/api/backup", &before) })
 	dir := s.first.Data + fmt.Sprint("-backup-", time.Now().UnixNano())
 	plan := fmt.Sprintf(`{"to": %q, "every_seconds": 86400, "point_in_time": true}`, dir)
 	if err := errors.Join(err, os.Mkdir(dir, 0o700), s.put("/api/backup", plan)); err != nil {

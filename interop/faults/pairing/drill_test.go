@@ -15,7 +15,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 const drillMetric = "understudy_link_drill_success_timestamp_seconds"
@@ -34,7 +34,7 @@ type report struct {
 // drill runs a drill, and returns its report, the report's JSON and the command's error.
 func drill(t *testing.T, n *harness.Node, args ...string) (r report, text string, err error) {
 	t.Helper()
-	text, errs, err := run(t, n, append([]string{"link", "drill", "--json"}, args...)...)
+	text, errs, err := run(t, n, append([]string{"standby", "drill", "--json"}, args...)...)
 	if json.Unmarshal([]byte(text), &r) != nil {
 		t.Fatalf("no report: %v\n%s%s", err, text, errs)
 	}
@@ -85,7 +85,7 @@ func TestADrillPromotesACopyWhileReplicationContinues(t *testing.T) {
 	succeed(t, first.Node(1), "policies", "set", "sync", ".*", "--apply-to", "vhost", `{"link-confirm":"sync"}`)
 	awaitStandby(t, first, second)
 	n := second.Node(size())
-	_, errs, _ := run(t, first.Node(1), "link", "drill")
+	_, errs, _ := run(t, first.Node(1), "standby", "drill")
 	wantText(t, errs, "not a standby")
 
 	r, text, err := drill(t, n, "--keep", "1h")
@@ -109,8 +109,8 @@ func TestADrillPromotesACopyWhileReplicationContinues(t *testing.T) {
 		}
 		return nil
 	})
-	must(t, errors.Join(n.Start(), second.WaitReady(harness.Patience)))
-	wantText(t, succeed(t, n, "link", "drill", "--last"), "passed", "Not tested: the detection", sum)
+	must(t, errors.Join(n.Start(), second.WaitReady(harness.Timeout)))
+	wantText(t, succeed(t, n, "standby", "drill", "--last"), "passed", "Not tested: the detection", sum)
 	if at := metric(t, n); at == 0 || at > float64(time.Now().Unix()) {
 		t.Errorf("the metric is %v", at)
 	}

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func TestAnInvitationMakesAStandbyOfThreeVotersWithoutARestart(t *testing.T) {
@@ -34,14 +34,15 @@ func TestAnInvitationMakesAStandbyOfThreeVotersWithoutARestart(t *testing.T) {
 	second := start(t, site(t, 3, 0, "--groups", "3"), "--pair-file", file)
 	awaitStandby(t, first, second)
 
+	succeed(t, first.Node(1), "standby", "mode", "async")
 	second.KillAll()
 	first.Node(1).Kill9()
 	publish(t, first.Node(2), 5, 100)
 	awaitStandby(t, first, start(t, second))
 	must(t, first.Node(1).Start())
-	must(t, first.WaitReady(harness.Patience))
+	must(t, first.WaitReady(harness.Timeout))
 
-	succeed(t, second.Node(3), "link", "switchover")
+	succeed(t, second.Node(3), "standby", "switchover")
 	wantOrders(t, second.Node(2), 15)
 	wantNoSecret(t, file, first, second)
 }
@@ -86,7 +87,7 @@ func wantRefused(t *testing.T, n *harness.Node, file string, parts ...string) {
 func TestABadInvitationIsRefusedWithItsCauseAndRemedy(t *testing.T) {
 	parallel(t)
 	first := start(t, site(t, 1, 0))
-	expiring, file := invite(t, first, "--valid", "1s"), invite(t, first)
+	expiring, file, unused := invite(t, first, "--valid", "1s"), invite(t, first), invite(t, first)
 	text, err := os.ReadFile(file)
 	must(t, err)
 	second := site(t, 1, 0)
@@ -101,10 +102,10 @@ func TestABadInvitationIsRefusedWithItsCauseAndRemedy(t *testing.T) {
 	third := site(t, 1, 0)
 	wantRefused(t, third.Node(1), file, "already been used", "standby invite")
 	wantRefused(t, site(t, 2, 0).Node(2), file, "already been used by another cluster")
-	_, errs, _ := run(t, n, "link", "invite")
+	_, errs, _ := run(t, n, "standby", "invite")
 	wantText(t, errs, "is a standby", "primary")
 
-	unused := invite(t, first)
+	wantRefused(t, third.Node(1), unused, "paired with another cluster", "standby unpair")
 	first.KillAll()
 	must(t, os.RemoveAll(first.Node(1).Data))
 	invite(t, start(t, first)) // another cluster at the same address
@@ -117,17 +118,17 @@ func TestABadInvitationIsRefusedWithItsCauseAndRemedy(t *testing.T) {
 	start(t, second) // a paired node does not need the file
 }
 
-func TestANewInvitationReplacesTheStandby(t *testing.T) {
+func TestANewInvitationNeedsTheRemovalOfTheStandby(t *testing.T) {
 	parallel(t)
 	first := start(t, site(t, size(), 0))
 	old := start(t, site(t, 1, 0), "--pair-file", invite(t, first))
 	awaitStandby(t, first, old)
-	text, errs, err := run(t, first.Node(1), "link", "invite")
-	must(t, err)
-	wantText(t, errs, "replaces the paired site")
-	awaitStandby(t, first, start(t, site(t, size(), 0), "--pair-file", write(t, text)))
+	_, errs, _ := run(t, first.Node(1), "standby", "invite")
+	wantText(t, errs, "standby unpair")
+	succeed(t, first.Node(1), "standby", "unpair", "--force")
+	awaitStandby(t, first, start(t, site(t, size(), 0), "--pair-file", invite(t, first)))
 	harness.Eventually(t, func(context.Context) error {
-		if status := succeed(t, old.Node(1), "link", "status"); !strings.Contains(status, "not pinned") {
+		if status := succeed(t, old.Node(1), "standby", "status"); !strings.Contains(status, "not pinned") {
 			return fmt.Errorf("the replaced standby says:\n%s", status)
 		}
 		return nil
@@ -152,7 +153,7 @@ func TestEachSiteVouchesForItsNewNodesAndUnpinsRemovedOnes(t *testing.T) {
 	}
 	publish(t, first.Node(2), 3, 100)
 	awaitStandby(t, first, second)
-	succeed(t, second.Node(2), "link", "switchover")
+	succeed(t, second.Node(2), "standby", "switchover")
 	wantOrders(t, second.Node(2), 3)
 }
 
@@ -186,17 +187,17 @@ func TestPinnedKeysServeAFailoverARejoinAndAFailback(t *testing.T) {
 	publish(t, first.Node(1), 3, 100)
 	awaitStandby(t, first, second)
 	first.KillAll()
-	succeed(t, second.Node(1), "link", "promote", "--yes")
+	succeed(t, second.Node(1), "standby", "promote", "--force")
 	publish(t, second.Node(1), 2, 100)
 	for _, n := range first.Members() {
 		must(t, n.Start())
 	}
 	for _, c := range [][2]*harness.Cluster{{second, first}, {first, second}} {
 		primary, former := c[0], c[1]
-		succeed(t, primary.Node(1), "link", "rejoin")
+		succeed(t, primary.Node(1), "standby", "rejoin")
 		former.KillAll()
 		awaitStandby(t, primary, start(t, former))
-		succeed(t, former.Node(1), "link", "switchover")
+		succeed(t, former.Node(1), "standby", "switchover")
 		wantOrders(t, former.Node(1), 5)
 	}
 }
@@ -206,10 +207,10 @@ func TestAStoppedNodeOfAPairIsRewoundWithItsKeys(t *testing.T) {
 	first := start(t, site(t, 1, 0))
 	second := start(t, site(t, 1, 0), "--pair-file", invite(t, first))
 	awaitStandby(t, first, second)
-	succeed(t, second.Node(1), "link", "switchover")
+	succeed(t, second.Node(1), "standby", "switchover")
 	first.KillAll()
 	source := second.Node(1).Link
-	wantText(t, succeed(t, second.Node(1), "link", "rejoin", "--data", first.Node(1).Data, "--source", source), "was rewound")
+	wantText(t, succeed(t, second.Node(1), "standby", "rejoin", "--data", first.Node(1).Data, "--source", source), "was rewound")
 	awaitStandby(t, second, start(t, first, "--link-seed", "1", "--link-source", source))
 }
 
@@ -220,7 +221,7 @@ func TestBothSitesMayHaveTheSameDefinitionsFile(t *testing.T) {
 	first := start(t, site(t, 1, 0, "--load-definitions", file))
 	second := start(t, site(t, 1, 0, "--load-definitions", file), "--pair-file", invite(t, first))
 	awaitStandby(t, first, second)
-	succeed(t, second.Node(1), "link", "switchover")
+	succeed(t, second.Node(1), "standby", "switchover")
 	second.KillAll()
 	start(t, second).KillAll()
 	must(t, os.WriteFile(file, fmt.Appendf(nil, queues, "orders"), 0o600))

@@ -13,7 +13,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var long = flag.Bool("long", false, "three nodes a site in every test, and a drill on 1 GB")
@@ -58,7 +58,7 @@ func start(t *testing.T, c *harness.Cluster, args ...string) *harness.Cluster {
 		must(t, c.Node(id).Start(args...))
 	}
 	for _, n := range c.Members() {
-		ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+		ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 		err := n.WaitReady(ctx)
 		cancel()
 		must(t, err)
@@ -93,7 +93,7 @@ func write(t *testing.T, text string) string {
 // invite returns the path of a new invitation.
 func invite(t *testing.T, c *harness.Cluster, args ...string) string {
 	t.Helper()
-	return write(t, succeed(t, c.Running()[0], append([]string{"link", "invite"}, args...)...))
+	return write(t, succeed(t, c.Running()[0], append([]string{"standby", "invite"}, args...)...))
 }
 
 // awaitStandby waits until every running node of the standby votes and has the primary's log.

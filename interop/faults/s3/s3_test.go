@@ -24,9 +24,9 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/loopback"
 	"github.com/understudy-mq/understudy/interop/internal/conda"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 const (
@@ -121,7 +121,7 @@ func stallingProxy(t *testing.T, address string) string {
 
 // command returns a subcommand that uses the store at an address.
 func command(t *testing.T, address string, args ...string) *exec.Cmd {
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, harness.Binary(t), args...)
 	cmd.Env = []string{

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
 // holding creates a session on node 1 that holds deliveries 1, 2 and 3 on channel 1, and cuts its

@@ -6,14 +6,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
 // told waits for the next message of a queue.
 func (c *client) told(q string) (e *event) {
 	c.t.Helper()
-	err := harness.Await(harness.Patience, func(context.Context) error {
+	err := harness.Await(harness.Timeout, func(context.Context) error {
 		var err error
 		if err = c.Send(1, "basic.get", q, true); err != nil {
 			return err

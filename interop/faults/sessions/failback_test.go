@@ -12,7 +12,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // links returns the replication addresses of a cluster's nodes.
@@ -36,7 +36,7 @@ func comeBack(t *testing.T, former, serving *harness.Cluster, token string) {
 		return out, nil
 	}
 	first := former.Node(1)
-	out, err := understudy("link", "rejoin", "--data", first.Data, "--source", links(serving), "--link-token-file", token)
+	out, err := understudy("standby", "rejoin", "--data", first.Data, "--source", links(serving), "--link-token-file", token)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func comeBack(t *testing.T, former, serving *harness.Cluster, token string) {
 	if err := first.Start(append(follow, "--link-seed", "1")...); err != nil {
 		t.Fatal(err)
 	}
-	if err := former.WaitReady(harness.Patience); err != nil {
+	if err := former.WaitReady(harness.Timeout); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range former.Members()[1:] {
@@ -57,15 +57,15 @@ func comeBack(t *testing.T, former, serving *harness.Cluster, token string) {
 		if err := n.Start(append(follow, "--join", "http://"+first.Admin)...); err != nil {
 			t.Fatal(err)
 		}
-		err := harness.Await(harness.Patience, func(context.Context) error {
-			_, err := understudy("members", "promote", fmt.Sprint(n.ID), "--admin-url", "http://"+first.Admin)
+		err := harness.Await(harness.Timeout, func(context.Context) error {
+			_, err := understudy("nodes", "promote", fmt.Sprint(n.ID), "--admin-url", "http://"+first.Admin)
 			return err
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := former.WaitReady(harness.Patience); err != nil {
+	if err := former.WaitReady(harness.Timeout); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -175,7 +175,7 @@ func TestHelperFollowsASwitchoverAndAFailback(t *testing.T) {
 			more()
 		}
 		back := harness.Pair{Source: way.from, Standby: way.to}
-		if err := back.WaitCaughtUpWithin(500, harness.Patience); err != nil {
+		if err := back.WaitCaughtUpWithin(500, harness.Timeout); err != nil {
 			t.Fatal(err)
 		}
 		report, err := way.to.Node(1).Promote(ctx, "switchover")
@@ -191,7 +191,7 @@ func TestHelperFollowsASwitchoverAndAFailback(t *testing.T) {
 	}
 	close(stop)
 	r.evaluate(total())
-	if err := former.Fingerprints(harness.Patience); err != nil {
+	if err := former.Fingerprints(harness.Timeout); err != nil {
 		t.Error(err)
 	}
 }

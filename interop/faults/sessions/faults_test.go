@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
 // fault is a failure that is injected during a conversation. node is the node that the client is
@@ -44,11 +44,11 @@ var faults = []fault{
 	}},
 	{"another node leads", func(ctx context.Context, c *harness.Cluster, node *harness.Node) error {
 		for group := range 5 {
-			leader, _, err := c.WaitLeader(uint64(group), harness.Patience)
+			leader, _, err := c.WaitLeader(uint64(group), harness.Timeout)
 			if err != nil {
 				return err
 			}
-			cmd := exec.CommandContext(ctx, binary, "members", "transfer-leader", fmt.Sprint(group),
+			cmd := exec.CommandContext(ctx, binary, "nodes", "transfer-leader", fmt.Sprint(group),
 				fmt.Sprint(leader%3+1), "--admin-url", "http://"+node.Admin)
 			if out, err := cmd.CombinedOutput(); err != nil {
 				return fmt.Errorf("%w: %s", err, out)
@@ -59,7 +59,7 @@ var faults = []fault{
 	{"the node is cut off from the others", func(ctx context.Context, c *harness.Cluster, node *harness.Node) error {
 		c.Isolate(node.ID)
 		defer c.Heal()
-		return harness.Await(harness.Patience, func(ctx context.Context) error {
+		return harness.Await(harness.Timeout, func(ctx context.Context) error {
 			if node.Ready(ctx) {
 				return fmt.Errorf("node %d has not noticed", node.ID)
 			}
@@ -104,10 +104,10 @@ func TestAConversationSurvivesNodeFaults(t *testing.T) {
 			if err != nil || !slices.Equal(k.told(), uncut.told()) {
 				t.Errorf("%s before step %d: %v\n%s", f.name, at, err, difference(k.told(), uncut.told()))
 			}
-			if err := c.WaitReady(harness.Patience); err != nil {
+			if err := c.WaitReady(harness.Timeout); err != nil {
 				t.Fatal(err)
 			}
-			if err := c.Fingerprints(harness.Patience); err != nil {
+			if err := c.Fingerprints(harness.Timeout); err != nil {
 				t.Errorf("%s: %v", f.name, err)
 			}
 			t.Logf("%s before step %d: %d more connections, %v", f.name, at, k.resumed, time.Since(began))
@@ -136,7 +136,7 @@ func TestASessionResumesAtANodeThatCaughtUpBySnapshot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	leader, _, err := c.WaitLeader(group, harness.Patience)
+	leader, _, err := c.WaitLeader(group, harness.Timeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -159,7 +159,7 @@ func TestASessionResumesAtANodeThatCaughtUpBySnapshot(t *testing.T) {
 		if err := c.Node(victim).Start(); err != nil {
 			t.Fatal(err)
 		}
-		if err := c.WaitReady(harness.Patience); err != nil {
+		if err := c.WaitReady(harness.Timeout); err != nil {
 			t.Fatal(err)
 		}
 		k.dials = 0 // reconnect to the restarted node
@@ -168,7 +168,7 @@ func TestASessionResumesAtANodeThatCaughtUpBySnapshot(t *testing.T) {
 		t.Errorf("%v\n%s", err, difference(k.told(), uncut.told()))
 	}
 	want(t, "connections after the first", k.resumed, 1)
-	if err := c.Fingerprints(harness.Patience); err != nil {
+	if err := c.Fingerprints(harness.Timeout); err != nil {
 		t.Error(err)
 	}
 }
@@ -221,7 +221,7 @@ func pass(url string, megabytes int) error {
 
 // logBegins waits until the leader has truncated its log beyond the index had.
 func logBegins(c *harness.Cluster, leader int, group, had uint64) error {
-	return harness.Await(harness.Patience, func(ctx context.Context) error {
+	return harness.Await(harness.Timeout, func(ctx context.Context) error {
 		metrics, err := c.Node(leader).Metrics(ctx)
 		if err != nil {
 			return err

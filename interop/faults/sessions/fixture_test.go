@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 	"github.com/understudy-mq/understudy/interop/internal/suite"
-	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
 // go test ./interop/faults/sessions -timeout 40m -v -args -long [-seed=S]

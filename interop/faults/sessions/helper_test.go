@@ -15,7 +15,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 	"github.com/understudy-mq/understudy/session/resume"
 )
 
@@ -181,7 +181,7 @@ func (h *helped) delivered() int {
 // evaluate waits until exactly total messages have been delivered.
 func (h *helped) evaluate(total int) {
 	h.t.Helper()
-	err := harness.Await(harness.Patience, func(context.Context) error {
+	err := harness.Await(harness.Timeout, func(context.Context) error {
 		h.seen.mu.Lock()
 		defer h.seen.mu.Unlock()
 		if h.seen.total < total && len(h.seen.faults) == 0 {
@@ -209,7 +209,7 @@ func TestHelperPublishesAndDeliversOnceInOrderWhileNodesDie(t *testing.T) {
 		length = 60 * time.Second
 	}
 	first := firstSeed(t)
-	ctx, cancel := context.WithTimeout(t.Context(), length+3*harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), length+3*harness.Timeout)
 	defer cancel()
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	h := newHelped(t, ctx, c.Members(), func(e resume.Event) { t.Logf("%s %s %v", e.Kind, e.Address, e.Err) })
@@ -258,7 +258,7 @@ func TestTheHelpersExampleRuns(t *testing.T) {
 		"github.com/understudy-mq/understudy/session/resume/example").CombinedOutput(); err != nil {
 		t.Fatalf("%v %s", err, out)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 3*harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*harness.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, append([]string{"-orders", "20000"}, c.URLs()...)...)
 	var out strings.Builder
@@ -267,7 +267,7 @@ func TestTheHelpersExampleRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Kill the example program's node once the program is running.
-	err := harness.Await(harness.Patience, func(ctx context.Context) error {
+	err := harness.Await(harness.Timeout, func(ctx context.Context) error {
 		q, err := c.Node(2).Queue(ctx, "example.orders")
 		if err == nil && q.Messages == 0 {
 			err = fmt.Errorf("no order yet")

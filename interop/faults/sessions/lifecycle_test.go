@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
 func TestRepliesWaitForASessionThatIsAway(t *testing.T) {
@@ -104,7 +104,7 @@ func TestAnUnresponsiveClientIsDetached(t *testing.T) {
 // earlier attach would count as a takeover.
 func awaitDetached(t *testing.T, n *harness.Node, id string) {
 	t.Helper()
-	err := harness.Await(harness.Patience, func(ctx context.Context) error {
+	err := harness.Await(harness.Timeout, func(ctx context.Context) error {
 		r, err := listed(ctx, n, id)
 		if err == nil && (r.State != "detached" || r.ExpiresAt == nil) {
 			err = fmt.Errorf("it is %s", r.State)

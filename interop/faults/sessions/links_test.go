@@ -12,7 +12,7 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // link10 is a raw AMQP 1.0 connection with one session. Few client libraries can resume links with
@@ -203,7 +203,7 @@ func TestLinksResumeAfterANodeFailureAndAPromotion(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if err := pair.WaitCaughtUp(harness.Patience); err != nil {
+	if err := pair.WaitCaughtUp(harness.Timeout); err != nil {
 		t.Fatal(err)
 	}
 	pair.Source.KillAll()

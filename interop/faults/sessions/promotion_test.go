@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 	"github.com/understudy-mq/understudy/session/resume"
 )
 
@@ -157,7 +157,7 @@ func TestHelperLosesAndDuplicatesNothingWhenALaggingStandbyIsPromoted(t *testing
 		r.disturbBoth(18_000, rand.New(rand.NewPCG(first, 2)))
 		silence = 12 * time.Second // longer than the session's replay window
 	}
-	if err := r.pair.WaitCaughtUpWithin(500, harness.Patience); err != nil {
+	if err := r.pair.WaitCaughtUpWithin(500, harness.Timeout); err != nil {
 		t.Fatal(err)
 	}
 	r.loseTheLastMoment(lost, silence)
@@ -172,7 +172,7 @@ func TestHelperLosesAndDuplicatesNothingWhenALaggingStandbyIsPromoted(t *testing
 	consumeTheRest()
 	r.evaluate(total())
 	r.wantHosts()
-	if err := r.pair.Standby.Fingerprints(harness.Patience); err != nil {
+	if err := r.pair.Standby.Fingerprints(harness.Timeout); err != nil {
 		t.Error(err)
 	}
 }

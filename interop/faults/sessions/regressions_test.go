@@ -6,8 +6,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
 // Like interop/rabbitmq/cases, this file reproduces bug reports against other brokers. These need
@@ -28,7 +28,7 @@ func again(t *testing.T, c *harness.Cluster) {
 			t.Fatal(err)
 		}
 	}
-	if err := c.WaitReady(harness.Patience); err != nil {
+	if err := c.WaitReady(harness.Timeout); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -47,7 +47,7 @@ func leaderAndOthers(t *testing.T, c *harness.Cluster) (leader *harness.Node, ot
 		if v.Name != "/" {
 			continue
 		}
-		id, _, err := c.WaitLeader(v.Group, harness.Patience)
+		id, _, err := c.WaitLeader(v.Group, harness.Timeout)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -257,7 +257,7 @@ func TestConfirmedMessagesSurviveTheirLeaderWhenAFollowerWasJustLost(t *testing.
 		t.Fatal(err)
 	}
 	for _, n := range []*harness.Node{lost, witness} {
-		ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+		ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 		defer cancel()
 		if err := n.WaitReady(ctx); err != nil {
 			t.Fatal(err)

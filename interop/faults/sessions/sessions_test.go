@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
 func TestADeliveryMadeOnALostConnectionComesAgainUnderItsTagAndIsSettled(t *testing.T) {
@@ -61,7 +61,7 @@ func TestADeliveryMadeOnALostConnectionComesAgainUnderItsTagAndIsSettled(t *test
 func TestAResumedSessionLearnsTheClustersNodes(t *testing.T) {
 	c := shared()
 	id := unique("s")
-	err := harness.Await(harness.Patience, func(context.Context) error {
+	err := harness.Await(harness.Timeout, func(context.Context) error {
 		a := connect(t, c.Node(1).URL(), session(id))
 		hosts, _ := a.status()["x-session-hosts"].(string)
 		a.cut()
@@ -126,7 +126,7 @@ func TestOneOfTwoProcessesThatContendForASessionIsRefused(t *testing.T) {
 		holder.send(0, "connection.close-ok") // the reply shows that the old client is alive
 		holder = next
 	}
-	err := harness.Await(harness.Patience, func(context.Context) error {
+	err := harness.Await(harness.Timeout, func(context.Context) error {
 		f, err := rawclient.DialFrames(c.Node(1).URL(), rawclient.Handshake{Properties: session(id)})
 		if err != nil {
 			return err
@@ -221,7 +221,7 @@ func TestAnExpiredSessionEndsAndItsDeliveriesAreRequeuedOnce(t *testing.T) {
 	a.consume(q, "c")
 	a.deliver("1")
 	a.cut()
-	err := harness.Await(harness.Patience, func(ctx context.Context) error {
+	err := harness.Await(harness.Timeout, func(ctx context.Context) error {
 		_, err := listed(ctx, c.Node(3), id)
 		if errors.Is(err, errNoSession) {
 			return nil

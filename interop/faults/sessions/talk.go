@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
 type (
@@ -18,7 +18,7 @@ type (
 )
 
 // timeout bounds each wait of the scripted client.
-const timeout = harness.Patience
+const timeout = harness.Timeout
 
 // errCut reports a lost connection. The interrupted step must be repeated on the next one.
 var errCut = errors.New("the connection is lost")
@@ -110,7 +110,7 @@ func (t *talk) attach() error {
 		t.f = nil
 		return errors.Join(errCut, err)
 	}
-	t.f.Patience = timeout
+	t.f.Timeout = timeout
 	for _, l := range t.channels {
 		if err := t.restore(l); err != nil {
 			return err

@@ -1,8 +1,8 @@
 // Package sidecar tests the sidecar's process at full size.
 //
 // Guarantees: 3,000 connections keep their exclusive queues and deliveries through a black hole of four
-// seconds on a busy host. Under large messages and consumers that do not read, the process stays within
-// the memory that the manual gives.
+// seconds on a busy host. Under large messages, also many at once on one connection, and under consumers
+// that do not read, the process stays within the memory that the manual gives.
 //
 // Not guaranteed: the length of the pause.
 //

@@ -13,7 +13,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 const queue = "jobs"
@@ -83,7 +83,7 @@ func receive(deliveries <-chan amqp.Delivery) (amqp.Delivery, error) {
 			return d, amqp.ErrClosed
 		}
 		return d, nil
-	case <-time.After(harness.Patience):
+	case <-time.After(harness.Timeout):
 		return amqp.Delivery{}, errors.New("no message has arrived")
 	}
 }

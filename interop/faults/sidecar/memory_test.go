@@ -3,15 +3,18 @@
 package sidecar
 
 import (
+	"context"
+	"errors"
 	"net"
 	"sync"
 	"testing"
 	"time"
 
+	amqp10 "github.com/Azure/go-amqp"
 	amqp "github.com/rabbitmq/amqp091-go"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // stall is how long consumers do not read, and how long an outage lasts.
@@ -35,12 +38,29 @@ var loads = []load{
 	{name: "publishers in an outage", run: load.publish, connections: 32, messages: 64, size: 12 << 20, stalls: true},
 }
 
+// concurrentLoads have a channel or a link for each message, so the messages' frames alternate.
+var concurrentLoads = []load{
+	{name: "250 of 1 MB", run: load.publishAtOnce, connections: 1, messages: 250, size: 1e6},
+	{name: "16 of 15 MB", run: load.publishAtOnce, connections: 1, messages: 16, size: 15e6},
+	{name: "16 of 15 MB with AMQP 1.0", run: load.sendAtOnce, connections: 1, messages: 16, size: 15e6},
+	{name: "8 times 10 of 15 MB", run: load.publishAtOnce, connections: 8, messages: 80, size: 15e6},
+	{name: "8 times 10 of 15 MB with AMQP 1.0", run: load.sendAtOnce, connections: 8, messages: 80, size: 15e6},
+}
+
 func TestTheSidecarStaysWithinTheMemoryThatTheManualGives(t *testing.T) {
-	const allowed = (2*64 + 64) << 20
+	staysWithin(t, (2*64+64)<<20, loads, "--memory-limit", "64MiB")
+}
+
+func TestConcurrentLargeMessagesAreConfirmedWithinTheDefaultMemory(t *testing.T) {
+	staysWithin(t, (2*256+64)<<20, concurrentLoads)
+}
+
+// staysWithin requires that no load takes the peak of a sidecar's resident size above allowed bytes.
+func staysWithin(t *testing.T, allowed int64, loads []load, args ...string) {
 	for _, l := range loads {
 		t.Run(l.name, func(t *testing.T) {
 			n := harness.StartNode(t, harness.Options{Args: []string{"--max-message-bytes", "128MiB"}})
-			sidecar := harness.StartSidecar(t, n.AMQP, "--memory-limit", "64MiB")
+			sidecar := harness.StartSidecar(t, n.AMQP, args...)
 			l.run(l, t, n, sidecar)
 			wantProtected(t, sidecar, l.connections)
 			peak, err := sidecar.VmHWM()
@@ -108,4 +128,66 @@ func (l load) publish(t *testing.T, n, sidecar *harness.Node) {
 	}
 	awaitMessages(t, n, l.messages)
 	must(t, publishing.Wait())
+}
+
+// atOnce prepares a sender for each message, and then runs them all. The queue keeps one message, so the node stays small.
+func (l load) atOnce(t *testing.T, n *harness.Node, prepare func(ctx context.Context, connection int) (send func() error)) {
+	_, err := connect(t, n, 1, amqp.Config{})[0].QueueDeclare(queue, true, false, false, false, amqp.Table{"x-max-length": 1})
+	must(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*harness.Timeout)
+	defer cancel()
+	var senders []func() error
+	for i := range l.messages {
+		senders = append(senders, prepare(ctx, i%l.connections))
+	}
+	results := make(chan error, l.messages)
+	for _, send := range senders {
+		go func() { results <- send() }()
+	}
+	for confirmed := range l.messages {
+		select {
+		case err := <-results:
+			must(t, err)
+		case <-ctx.Done():
+			t.Fatalf("only %d of %d messages are confirmed", confirmed, l.messages)
+		}
+	}
+}
+
+func (l load) publishAtOnce(t *testing.T, n, sidecar *harness.Node) {
+	conns := make([]*amqp.Connection, l.connections)
+	forEach(t, l.connections, func(i int) (err error) {
+		conns[i], err = amqp.Dial(sidecar.URL())
+		return err
+	})
+	message := amqp.Publishing{Body: make([]byte, l.size)}
+	l.atOnce(t, n, func(_ context.Context, connection int) func() error {
+		ch, err := conns[connection].Channel()
+		must(t, err)
+		must(t, ch.Confirm(false))
+		return func() error {
+			confirm, err := ch.PublishWithDeferredConfirm("", queue, false, false, message)
+			if err == nil && !confirm.Wait() {
+				return errors.New("a message was not confirmed")
+			}
+			return err
+		}
+	})
+}
+
+func (l load) sendAtOnce(t *testing.T, n, sidecar *harness.Node) {
+	sessions := make([]*amqp10.Session, l.connections)
+	forEach(t, l.connections, func(i int) error {
+		conn, err := amqp10.Dial(t.Context(), sidecar.URL(), nil)
+		if err == nil {
+			sessions[i], err = conn.NewSession(t.Context(), nil)
+		}
+		return err
+	})
+	body := make([]byte, l.size)
+	l.atOnce(t, n, func(ctx context.Context, connection int) func() error {
+		sender, err := sessions[connection].NewSender(ctx, "/queues/"+queue, nil)
+		must(t, err)
+		return func() error { return sender.Send(ctx, amqp10.NewMessage(body), nil) }
+	})
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/internal/diskfault"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // outage is how long a fault lasts. It is long enough for the primary to continue alone.
@@ -129,7 +129,7 @@ func (r *rig) heal() {
 func (r *rig) failOver(begin, end func()) {
 	for attempt := 1; ; attempt++ {
 		begin()
-		err := poll(harness.Patience, r.away.isActive)
+		err := poll(harness.Timeout, r.away.isActive)
 		end()
 		if err == nil {
 			return

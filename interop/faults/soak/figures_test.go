@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 	"github.com/understudy-mq/understudy/interop/internal/liveheap"
 )
 

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/loopback"
 	"github.com/understudy-mq/understudy/interop/internal/encrypted"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 const (

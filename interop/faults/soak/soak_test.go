@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
 	"github.com/understudy-mq/understudy/interop/internal/encrypted"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var (

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/task"
-	"github.com/understudy-mq/understudy/interop/checker"
+	"github.com/understudy-mq/understudy/internal/testing/checker"
 )
 
 const (

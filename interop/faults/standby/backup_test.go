@@ -16,15 +16,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/load"
+	"github.com/understudy-mq/understudy/internal/testing/load"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // program returns a command that runs the binary and ends with the test, with buffers for its
 // output and errors.
 func program(t *testing.T, args ...string) (cmd *exec.Cmd, printed, complained *bytes.Buffer) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	t.Cleanup(cancel)
 	cmd = exec.CommandContext(ctx, harness.Binary(t), args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -107,13 +107,13 @@ func TestABackupTakenWhileNodesAreKilledInTurnIsRestoredToOneNodeAndToFive(t *te
 	for _, n := range source.Members() {
 		time.Sleep(time.Second) // let the load run between the kills
 		n.Kill9()
-		if _, _, err := source.WaitLeader(1, harness.Patience); err != nil {
+		if _, _, err := source.WaitLeader(1, harness.Timeout); err != nil {
 			t.Fatal(err)
 		}
 		if err := n.Start(); err != nil {
 			t.Fatal(err)
 		}
-		if err := source.WaitReady(harness.Patience); err != nil {
+		if err := source.WaitReady(harness.Timeout); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -164,14 +164,14 @@ func TestABackupTakenWhileNodesAreKilledInTurnIsRestoredToOneNodeAndToFive(t *te
 	if err := first.Start(); err != nil {
 		t.Fatal(err)
 	}
-	if err := target.WaitReady(harness.Patience); err != nil {
+	if err := target.WaitReady(harness.Timeout); err != nil {
 		t.Fatalf("%v\n%s", err, first.LogTail(4000))
 	}
 	has(first)
 	if err := target.JoinSpares(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := target.Fingerprints(harness.Patience); err != nil {
+	if err := target.Fingerprints(harness.Timeout); err != nil {
 		t.Fatal(err)
 	}
 	has(target.Node(5))

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // sameState compares the two clusters' fingerprints at the promotion point. The former primary's

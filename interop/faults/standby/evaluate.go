@@ -14,10 +14,8 @@ type kind struct {
 	// With lossless, no confirmed message may be missing. With whole, nothing at all may be missing,
 	// and the clusters must never serve at the same time.
 	lossless, whole bool
-	// released is set if one cluster runs an older release and the other this version.
+	// released is set if one cluster runs the previous release and the other this version.
 	released bool
-	// fromRelease is set if the primary runs the older release, and the standby this version.
-	fromRelease bool
 }
 
 // grace is how long after a node is fenced its clients may still read frames that were already

@@ -2,8 +2,6 @@ package standby
 
 import (
 	"time"
-
-	"github.com/understudy-mq/understudy/interop/checker"
 )
 
 // right checks a delivery's queue and time, and the x-death header of a dead letter.
@@ -11,9 +9,6 @@ func (t *trial) right(m *message, s *seen) {
 	v := &t.verdict
 	wants := map[route]death{aged: {"aged", "expired"}, picky: {"picky", "rejected"}}
 	age := s.at.Sub(m.sent)
-	if t.kind.fromRelease && m.sent.Before(t.next) && !s.by.source {
-		age += checker.ReleaseLag
-	}
 	switch want, dies := wants[m.route]; {
 	case m.route == picky && s.queue == "picky": // the consumer is about to reject the message
 	case !m.route.endsIn(s.queue):

@@ -84,8 +84,6 @@ func TestTheEvaluationFindsEachViolation(t *testing.T) {
 	crash := kind{name: "crash"}
 	planned := kind{name: "planned", lossless: true, whole: true}
 	sync := kind{name: "sync", lossless: true}
-	fromRelease := versions
-	fromRelease.fromRelease = true
 	for _, c := range []struct {
 		name  string
 		kind  kind
@@ -200,8 +198,6 @@ func TestTheEvaluationFindsEachViolation(t *testing.T) {
 			s.sent(aged, "a", -5, -4.9)
 			s.died("a", "aged", "expired", -4.8)
 		}, "premature"},
-		{"expired early by the lag of a release", fromRelease, func(s *scene) { s.expired("a", 0.9, 1.1) }, ""},
-		{"expired too early after the switch from a release", fromRelease, func(s *scene) { s.expired("a", 2, 2.2) }, "premature"},
 		{"delayed, and after the switch", planned, func(s *scene) {
 			s.sent(later, "a", -5, -4).delay = 7 * time.Second
 			s.came("a", "late", fromNext, 2)
@@ -210,6 +206,7 @@ func TestTheEvaluationFindsEachViolation(t *testing.T) {
 			s.sent(later, "a", -5, -4).delay = 7 * time.Second
 			s.came("a", "late", fromNext, 0.5)
 		}, "premature"},
+		{"expired too early after an upgrade", versions, func(s *scene) { s.expired("a", 0.9, 1.1) }, "premature"},
 		{"delayed for ever", planned, func(s *scene) { s.sent(later, "a", -5, -4).delay = 7 * time.Second }, "lost"},
 		{"a transaction, half on either side", planned, func(s *scene) {
 			s.twin("a", -4)

@@ -9,17 +9,17 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // rejoinWhole has the former primary of a cluster rejoin, and checks that it replicates.
 func rejoinWhole(t *testing.T, primary, former *harness.Cluster, messages int) {
 	t.Helper()
-	out := understudy(t, "link", "rejoin", "--admin-url", "http://"+primary.Node(2).Admin)
+	out := understudy(t, "standby", "rejoin", "--admin-url", "http://"+primary.Node(2).Admin)
 	if !strings.Contains(string(out), "is now standby") {
 		t.Fatalf("rejoin printed %s", out)
 	}
-	err := harness.Await(harness.Patience, func(ctx context.Context) error {
+	err := harness.Await(harness.Timeout, func(ctx context.Context) error {
 		for _, n := range former.Members() {
 			l, err := n.LinkStatus(ctx)
 			q, queueErr := n.Queue(ctx, "work")
@@ -46,7 +46,7 @@ func TestAFailbackIsOneCommandAndKeepsTheUnreplicatedMessages(t *testing.T) {
 		}
 	}
 	put(t, a.Node(1), "a", "b")
-	must(p.WaitCaughtUp(harness.Patience))
+	must(p.WaitCaughtUp(harness.Timeout))
 	p.CutLinks()
 	tail := []string{"c", "d", "e"}
 	put(t, a.Node(1), tail...)
@@ -68,7 +68,7 @@ func TestAFailbackIsOneCommandAndKeepsTheUnreplicatedMessages(t *testing.T) {
 		}
 		exported, err := os.ReadFile(files[0])
 		must(err)
-		listed := understudy(t, "link", "lost-tail", "--data", formers[0], "--admin-url", "http://"+b.Node(1).Admin)
+		listed := understudy(t, "standby", "lost-tail", "--data", formers[0], "--admin-url", "http://"+b.Node(1).Admin)
 		if !slices.Equal(lostIDs(t, exported), tail) || !slices.Equal(lostIDs(t, listed), tail) {
 			t.Errorf("node %d has exported %v, and lost-tail lists %v", n.ID, lostIDs(t, exported), lostIDs(t, listed))
 		}
@@ -83,8 +83,8 @@ func TestAFailbackIsOneCommandAndKeepsTheUnreplicatedMessages(t *testing.T) {
 	for _, n := range a.Members() {
 		must(n.Start())
 	}
-	must(a.WaitReady(harness.Patience))
-	must(harness.Await(harness.Patience, func(ctx context.Context) error {
+	must(a.WaitReady(harness.Timeout))
+	must(harness.Await(harness.Timeout, func(ctx context.Context) error {
 		_, err := a.Node(3).Promote(ctx, "switchover")
 		return err
 	}))

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // fault is a temporary failure, including its repair.
@@ -96,7 +96,7 @@ func (r *round) restartLater(c *harness.Cluster, nodes ...*harness.Node) error {
 			return err
 		}
 	}
-	return c.WaitReady(harness.Patience)
+	return c.WaitReady(harness.Timeout)
 }
 
 func (r *round) cutPower(nodes []*harness.Node) error {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/task"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // span is a time in which a node said that it was fenced.

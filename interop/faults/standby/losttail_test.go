@@ -11,7 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // publishRouted binds the queue "routed" to amq.topic, and publishes messages that reach it only
@@ -71,7 +71,7 @@ func TestTheLostTailGoesIntoAQuarantineOnceHoweverOftenItIsPutThere(t *testing.T
 	p := harness.StartPair(t, harness.PairOptions{Args: []string{"--groups", "2"}})
 	old, next := p.Source.Node(1), p.Standby.Node(1)
 	put(t, old, "a", "b")
-	if err := p.WaitCaughtUp(harness.Patience); err != nil {
+	if err := p.WaitCaughtUp(harness.Timeout); err != nil {
 		t.Fatal(err)
 	}
 	p.CutLinks()
@@ -88,7 +88,7 @@ func TestTheLostTailGoesIntoAQuarantineOnceHoweverOftenItIsPutThere(t *testing.T
 	if _, err := next.Promote(t.Context(), "promote"); err != nil {
 		t.Fatal(err)
 	}
-	args := []string{"link", "lost-tail", "--data", old.Data, "--admin-url", "http://" + next.Admin, "--amqp-url", next.URL(), "--into"}
+	args := []string{"standby", "lost-tail", "--data", old.Data, "--admin-url", "http://" + next.Admin, "--amqp-url", next.URL(), "--into"}
 	for _, want := range []string{"published 5 messages to vhost lost; 0 were", "published 0 messages to vhost lost; 5 were"} {
 		if out := understudy(t, append(args, "lost")...); !strings.Contains(string(out), want) {
 			t.Errorf("lost-tail says %q, want %q", out, want)
@@ -131,7 +131,7 @@ func TestTheLostTailGoesIntoAQuarantineOnceHoweverOftenItIsPutThere(t *testing.T
 func TestTheRecoveryOfALostTailFailsDuringAnAlarmAndResumesAfterIt(t *testing.T) {
 	p := harness.StartPair(t, harness.PairOptions{Args: []string{"--groups", "1"}})
 	old, next := p.Source.Node(1), p.Standby.Node(1)
-	if err := p.WaitCaughtUp(harness.Patience); err != nil {
+	if err := p.WaitCaughtUp(harness.Timeout); err != nil {
 		t.Fatal(err)
 	}
 	p.CutLinks()
@@ -159,7 +159,7 @@ func TestTheRecoveryOfALostTailFailsDuringAnAlarmAndResumesAfterIt(t *testing.T)
 		"standby", "lost-tail", "--data", old.Data, "--into", "lost",
 		"--admin-url", "http://" + next.Admin, "--amqp-url", next.URL(),
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, harness.Binary(t), args...).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "not confirmed within 30s; run the command again") {
@@ -180,7 +180,7 @@ func TestTheTailsMessagesTellTheVhostsOfOneGroupApart(t *testing.T) {
 	p := harness.StartPair(t, harness.PairOptions{Args: []string{"--groups", "1"}})
 	old, next := p.Source.Node(1), p.Standby.Node(1)
 	understudy(t, "vhosts", "add", "orders", "--admin-url", "http://"+old.Admin)
-	if err := p.WaitCaughtUp(harness.Patience); err != nil {
+	if err := p.WaitCaughtUp(harness.Timeout); err != nil {
 		t.Fatal(err)
 	}
 	p.CutLinks()
@@ -202,7 +202,7 @@ func TestTheTailsMessagesTellTheVhostsOfOneGroupApart(t *testing.T) {
 	if _, err := next.Promote(t.Context(), "promote"); err != nil {
 		t.Fatal(err)
 	}
-	args := []string{"link", "lost-tail", "--data", old.Data, "--admin-url", "http://" + next.Admin, "--amqp-url", next.URL(), "--into"}
+	args := []string{"standby", "lost-tail", "--data", old.Data, "--admin-url", "http://" + next.Admin, "--amqp-url", next.URL(), "--into"}
 	understudy(t, append(args, "lost")...)
 	got := map[string]string{}
 	for _, d := range all(t, channelTo(t, next, "lost"), "work") {
@@ -211,7 +211,7 @@ func TestTheTailsMessagesTellTheVhostsOfOneGroupApart(t *testing.T) {
 	if !maps.Equal(got, want) {
 		t.Errorf("vhosts by message %v, want %v", got, want)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, harness.Binary(t), append(args, "orders")...).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "is used for something else") {

@@ -13,7 +13,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // namedChannel returns a channel with confirms, in the named session "orders".
@@ -62,7 +62,7 @@ func checkLostTail(t *testing.T, stop func(*testing.T, *harness.Node)) {
 	publisher, consumer := namedChannel(t, old), openChannel(t, old, "/")
 	declare(t, consumer, "classic", "q")
 	must(t, consumer.Confirm(false))
-	must(t, p.WaitCaughtUp(harness.Patience))
+	must(t, p.WaitCaughtUp(harness.Timeout))
 	until(t, "the source has an image of its store", hasImage(old))
 	p.CutLinks()
 	sendOnce(t, publisher, "acked", "rejected", "unacked", "published again", "missing", "missing")
@@ -81,7 +81,7 @@ func checkLostTail(t *testing.T, stop func(*testing.T, *harness.Node)) {
 	must(t, err)
 	sendOnce(t, namedChannel(t, next), "published again")
 
-	args := []string{"link", "lost-tail", "--data", old.Data, "--admin-url", "http://" + next.Admin, "--amqp-url", next.URL()}
+	args := []string{"standby", "lost-tail", "--data", old.Data, "--admin-url", "http://" + next.Admin, "--amqp-url", next.URL()}
 	listed := map[string]string{}
 	for lines := json.NewDecoder(bytes.NewReader(understudy(t, args...))); lines.More(); {
 		var l struct {

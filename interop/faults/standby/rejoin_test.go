@@ -12,13 +12,13 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // understudy runs a subcommand and returns its output.
 func understudy(t *testing.T, args ...string) []byte {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, harness.Binary(t), args...).CombinedOutput()
 	if err != nil {
@@ -72,7 +72,7 @@ type rejoined struct {
 func rejoin(t *testing.T, former, serving *harness.Node, token string, args ...string) (r rejoined) {
 	t.Helper()
 	args = append([]string{
-		"link", "rejoin", "--json", "--data", former.Data, "--source", serving.Link, "--link-token-file", token,
+		"standby", "rejoin", "--json", "--data", former.Data, "--source", serving.Link, "--link-token-file", token,
 	}, args...)
 	if err := json.Unmarshal(understudy(t, args...), &r); err != nil {
 		t.Fatal(err)
@@ -84,7 +84,7 @@ func comesBack(t *testing.T, way string, args ...string) {
 	p := harness.StartPair(t, harness.PairOptions{Args: []string{"--groups", "2"}})
 	old, next := p.Source.Node(1), p.Standby.Node(1)
 	put(t, old, "a", "b")
-	if err := p.WaitCaughtUp(harness.Patience); err != nil {
+	if err := p.WaitCaughtUp(harness.Timeout); err != nil {
 		t.Fatal(err)
 	}
 	p.CutLinks()
@@ -96,7 +96,7 @@ func comesBack(t *testing.T, way string, args ...string) {
 	}
 
 	if lost := lostIDs(t,
-		understudy(t, "link", "lost-tail", "--data", old.Data, "--admin-url", "http://"+next.Admin)); !slices.Equal(lost, tail) {
+		understudy(t, "standby", "lost-tail", "--data", old.Data, "--admin-url", "http://"+next.Admin)); !slices.Equal(lost, tail) {
 		t.Errorf("the lost tail has %v, want %v", lost, tail)
 	}
 	r := rejoin(t, old, next, p.Token, args...)
@@ -104,14 +104,14 @@ func comesBack(t *testing.T, way string, args ...string) {
 		t.Errorf("rejoined: %+v", r)
 	}
 	if lost := lostIDs(t,
-		understudy(t, "link", "lost-tail", "--data", r.Former, "--admin-url", "http://"+next.Admin)); !slices.Equal(lost, tail) {
+		understudy(t, "standby", "lost-tail", "--data", r.Former, "--admin-url", "http://"+next.Admin)); !slices.Equal(lost, tail) {
 		t.Errorf("the lost tail is %v afterwards, want %v", lost, tail)
 	}
 	if err := old.Start("--link-seed", "1", "--link-source", next.Link, "--link-token-file", p.Token); err != nil {
 		t.Fatal(err)
 	}
 	put(t, next, "f")
-	err := harness.Await(harness.Patience, func(ctx context.Context) error {
+	err := harness.Await(harness.Timeout, func(ctx context.Context) error {
 		q, err := old.Queue(ctx, "work")
 		if err != nil {
 			return err

@@ -14,7 +14,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 	"github.com/understudy-mq/understudy/interop/upgrade"
 )
 
@@ -61,8 +61,7 @@ func (k kind) binaries(t testing.TB, seed uint64) (source, standby string) {
 	if !k.released {
 		return "", ""
 	}
-	all := upgrade.Releases(t)
-	old := all[seed/2%uint64(len(all))].Binary(t)
+	old := upgrade.Previous(t).Binary(t)
 	if seed%2 == 0 {
 		return old, ""
 	}
@@ -194,7 +193,6 @@ func run(t testing.TB, k kind, seed uint64, much extent) result {
 	r.publishing, r.stopPublishing = context.WithCancel(context.Background())
 	r.consuming, r.stopConsuming = context.WithCancel(context.Background())
 	source, standby := k.binaries(t, seed)
-	r.kind.fromRelease = source != "" && standby == ""
 	r.Pair = harness.NewPair(t, harness.PairOptions{
 		Nodes:         nodes,
 		Seeded:        r.seeded,
@@ -243,6 +241,9 @@ func (r *round) prepare(ctx context.Context) error {
 	if err := r.StartSource(); err != nil {
 		return err
 	}
+	if err := r.ChooseAsync(); err != nil {
+		return err
+	}
 	if _, standby := r.kind.binaries(r.t, r.res.seed); standby != "" {
 		for _, n := range r.Source.Members() {
 			if err := n.Replace(ctx, harness.Binary(r.t)); err != nil {
@@ -265,7 +266,7 @@ func (r *round) prepare(ctx context.Context) error {
 			return fmt.Errorf("vhost %s: %w", vhostName(i), err)
 		}
 	}
-	err := harness.Await(harness.Patience, func(context.Context) error {
+	err := harness.Await(harness.Timeout, func(context.Context) error {
 		if n := r.h.confirms(); n < 500 && r.kind.name != "sync" { // a sync round does not wait for confirms here
 			return fmt.Errorf("%d messages were confirmed", n)
 		}
@@ -286,11 +287,9 @@ func (r *round) populate(ctx context.Context, i int) error {
 	}
 	r.holders = append(r.holders, h)
 	publish, consume := r.cast(i)
-	if !r.kind.released {
-		x := readers{r.newReader(i, "steady"), r.newReader(i, "late")}
-		r.journals = append(r.journals, x)
-		consume = append(consume, x.steady.run)
-	}
+	x := readers{r.newReader(i, "steady"), r.newReader(i, "late")}
+	r.journals = append(r.journals, x)
+	consume = append(consume, x.steady.run)
 	for _, p := range publish {
 		r.publishersDone.Go(func() { p(r.publishing) })
 	}
@@ -302,7 +301,7 @@ func (r *round) populate(ctx context.Context, i int) error {
 
 func (r *round) makeVhost(ctx context.Context, i int) error {
 	n, name := r.Source.Node(1), vhostName(i)
-	return harness.Await(harness.Patience, func(context.Context) error {
+	return harness.Await(harness.Timeout, func(context.Context) error {
 		if _, err := n.Do(ctx, "PUT", "/api/vhosts/"+name, nil); err != nil {
 			return err
 		}
@@ -331,9 +330,7 @@ func (r *round) makeVhost(ctx context.Context, i int) error {
 		if err != nil {
 			return err
 		}
-		if !r.kind.released {
-			_, err = ch.QueueDeclare(journal, true, false, false, false, amqp.Table{"x-queue-type": "stream"})
-		}
+		_, err = ch.QueueDeclare(journal, true, false, false, false, amqp.Table{"x-queue-type": "stream"})
 		return errors.Join(err, furnish(ch))
 	})
 }
@@ -348,15 +345,15 @@ func (r *round) injectFault(ctx context.Context) error {
 		}
 	}
 	for _, c := range []*harness.Cluster{r.Source, r.Standby} {
-		if err := c.WaitReady(harness.Patience); err != nil {
+		if err := c.WaitReady(harness.Timeout); err != nil {
 			return err
 		}
 	}
-	if err := harness.Await(harness.Patience, r.placesNoted); err != nil {
+	if err := harness.Await(harness.Timeout, r.placesNoted); err != nil {
 		return err
 	}
 	since := time.Now()
-	return harness.Await(harness.Patience, func(ctx context.Context) error {
+	return harness.Await(harness.Timeout, func(ctx context.Context) error {
 		if err := r.h.flowing(since); err != nil {
 			return err
 		}
@@ -411,7 +408,7 @@ func (r *round) evaluate(ctx context.Context) error {
 	if !r.forced {
 		faults = append(faults, named(r.kind, r.cut.Kind))
 	}
-	return errors.Join(append(faults, r.Standby.Fingerprints(harness.Patience))...)
+	return errors.Join(append(faults, r.Standby.Fingerprints(harness.Timeout))...)
 }
 
 // named checks that a report correctly calls the promotion planned or forced.

@@ -9,7 +9,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // The primary's leader is paused, and the others elect a new one and confirm a message. The old
@@ -18,7 +18,7 @@ import (
 func TestAStaleLeaderDoesNotAdvanceTheRecoveryPoint(t *testing.T) {
 	p := harness.StartPair(t, harness.PairOptions{Nodes: 3, Args: []string{"--groups", "1"}})
 	standby := p.Standby.Node(1)
-	old, _, err := p.Source.WaitLeader(1, harness.Patience)
+	old, _, err := p.Source.WaitLeader(1, harness.Timeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +101,7 @@ func confirms(ctx context.Context, n *harness.Node) error {
 
 func until(t *testing.T, what string, holds func(context.Context) error) {
 	t.Helper()
-	if err := harness.Await(harness.Patience, holds); err != nil {
+	if err := harness.Await(harness.Timeout, holds); err != nil {
 		t.Fatalf("%s: %v", what, err)
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // journal is a stream that receives a copy of a vhost's plain messages. Rounds with an older
@@ -112,7 +112,7 @@ func (r *round) readJournals(ctx context.Context) error {
 			return err
 		}
 		r.consumersDone.Go(func() { x.late.run(r.consuming) })
-		if err := errors.Join(harness.Await(harness.Patience, x.late.atEnd), harness.Await(harness.Patience, x.steady.atEnd)); err != nil {
+		if err := errors.Join(harness.Await(harness.Timeout, x.late.atEnd), harness.Await(harness.Timeout, x.steady.atEnd)); err != nil {
 			return err
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // takeOver performs the round's switchover or failover, with the faults planned for it.
@@ -47,7 +47,7 @@ func (r *round) takeOver(ctx context.Context) error {
 	if err := r.ask(ctx, promote); err != nil {
 		return err
 	}
-	return harness.Await(harness.Patience, func(context.Context) error {
+	return harness.Await(harness.Timeout, func(context.Context) error {
 		if !r.h.confirmedSince(asked) {
 			return errors.New("the promoted cluster has confirmed nothing yet")
 		}
@@ -75,7 +75,7 @@ func (r *round) ask(ctx context.Context, promote func(context.Context, *harness.
 	var upset, surfaced error
 	during.Go(func() { upset = r.upsets(over) })
 	during.Go(func() { surfaced = r.surface(over) })
-	err := harness.Await(harness.Patience, func(ctx context.Context) error {
+	err := harness.Await(harness.Timeout, func(ctx context.Context) error {
 		n := r.Standby.Node(1 + list[0])
 		list = append(list[1:], list[0]) // a retry goes to the next node
 		var err error
@@ -126,7 +126,7 @@ func (r *round) lose() error {
 // one standby node still reaches the primary.
 func (r *round) cutOff() error {
 	for g := range uint64(2) {
-		leader, _, err := r.Standby.WaitLeader(g, harness.Patience)
+		leader, _, err := r.Standby.WaitLeader(g, harness.Timeout)
 		if err != nil {
 			return err
 		}
@@ -161,7 +161,7 @@ func (r *round) afterwards(ctx context.Context) error {
 		time.Sleep(r.plan.lasts) // both clusters serve clients in this time
 		r.HealLinks()
 	}
-	if err := harness.Await(harness.Patience, func(context.Context) error { return r.fences.all() }); err != nil {
+	if err := harness.Await(harness.Timeout, func(context.Context) error { return r.fences.all() }); err != nil {
 		return err
 	}
 	if err := r.refused(); err != nil {
@@ -185,7 +185,7 @@ func (r *round) afterwards(ctx context.Context) error {
 			return fmt.Errorf("%s: %w", h.session, err)
 		}
 	}
-	if err := harness.Await(harness.Patience, r.heldNothing); err != nil {
+	if err := harness.Await(harness.Timeout, r.heldNothing); err != nil {
 		return err
 	}
 	return r.waitQuiet()
@@ -220,7 +220,7 @@ func (r *round) refused() error {
 	for i, n := range r.Source.Members() {
 		c := client{vhost: vhostName(i), session: fmt.Sprint("intruder-", i)}
 		var inside bool
-		err := harness.Await(harness.Patience, func(context.Context) error { // the library does not always see why it was refused
+		err := harness.Await(harness.Timeout, func(context.Context) error { // the library does not always see why it was refused
 			conn, _, err := c.try(place{n.AMQP, n.ID, true})
 			if err == nil {
 				drop(conn)
@@ -272,7 +272,7 @@ func (r *round) heldNothing(ctx context.Context) error {
 func (r *round) waitQuiet() error {
 	due := r.h.lastDue()
 	quiet, last := 0, -1
-	return harness.Await(3*harness.Patience, func(ctx context.Context) error {
+	return harness.Await(3*harness.Timeout, func(ctx context.Context) error {
 		if n := r.h.deliveries(); n != last {
 			quiet, last = 0, n
 		}

@@ -8,8 +8,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/checker"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/testing/checker"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // ahead is the number of unconfirmed messages that a publisher may have.
@@ -69,7 +69,7 @@ func TestTheLostTailHasTheConfirmedMessagesThatThePromotedClusterMisses(t *testi
 		publishing.Go(func() { publishUntilLost(ch, h) })
 	}
 	awaitConfirms(t, h, 500)
-	if err := p.WaitCaughtUpWithin(1000, harness.Patience); err != nil {
+	if err := p.WaitCaughtUpWithin(1000, harness.Timeout); err != nil {
 		t.Fatal(err)
 	}
 	p.CutLinks()
@@ -87,14 +87,14 @@ func TestTheLostTailHasTheConfirmedMessagesThatThePromotedClusterMisses(t *testi
 	}
 	told := map[string]bool{}
 	for _, n := range p.Source.Members() {
-		for _, id := range lostIDs(t, understudy(t, "link", "lost-tail", "--data", n.Data, "--admin-url", "http://"+next.Admin)) {
+		for _, id := range lostIDs(t, understudy(t, "standby", "lost-tail", "--data", n.Data, "--admin-url", "http://"+next.Admin)) {
 			told[id] = true
 		}
 	}
-	outcomes := map[string]checker.Fate{}
+	outcomes := map[string]checker.Outcome{}
 	for _, record := range h.Producers {
 		for _, a := range record.Attempts {
-			outcomes[messageID(a)] = a.Fate
+			outcomes[messageID(a)] = a.Outcome
 		}
 	}
 	lost := 0
@@ -117,7 +117,7 @@ func TestTheLostTailHasTheConfirmedMessagesThatThePromotedClusterMisses(t *testi
 	}
 
 	for _, n := range p.Source.Members() { // each node adds the messages that the previous ones lacked
-		understudy(t, "link", "lost-tail", "--data", n.Data, "--admin-url", "http://"+next.Admin,
+		understudy(t, "standby", "lost-tail", "--data", n.Data, "--admin-url", "http://"+next.Admin,
 			"--amqp-url", next.URL(), "--into", "lost")
 	}
 	quarantined := map[string]int{}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/task"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // step is the progress of a switchover or failover.
@@ -275,7 +275,7 @@ func (r *round) givesUp(ctx context.Context) error {
 		r.note("given up at %v, too late: it was carried out", at)
 		return err
 	}
-	err = harness.Await(harness.Patience, func(ctx context.Context) error {
+	err = harness.Await(harness.Timeout, func(ctx context.Context) error {
 		for _, n := range r.Source.Members() {
 			if l, err := n.LinkStatus(ctx); err != nil || l.Switch != nil || l.Fenced {
 				return errors.Join(fmt.Errorf("the switch was cancelled, and source node %d is still at %v", n.ID, stepOf(l)), err)
@@ -293,7 +293,7 @@ func (r *round) givesUp(ctx context.Context) error {
 // outcome waits until the standby has cancelled or completed an abandoned switch, and reports
 // whether it was cancelled.
 func (r *round) outcome() (cancelled bool, err error) {
-	err = harness.Await(harness.Patience, func(ctx context.Context) error {
+	err = harness.Await(harness.Timeout, func(ctx context.Context) error {
 		for _, n := range r.Standby.Members() {
 			l, err := n.LinkStatus(ctx)
 			if err != nil {

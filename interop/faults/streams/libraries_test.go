@@ -8,8 +8,8 @@ import (
 
 	amqp10 "github.com/Azure/go-amqp"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 // Each client library's test program "stream" reads from an offset up to a message, and prints the

@@ -11,8 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/upgrade"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var long = flag.Bool("long", false, "50 GB go through a stream of 1 GB")
@@ -119,28 +118,4 @@ func TestAFilterPassesOnlyMatchingMessages(t *testing.T) {
 	for i := 42; i < 2000; i += 100 {
 		r.want(i, i+1)
 	}
-}
-
-func TestStreamsWaitForTheLastNodeOfTheFirstRelease(t *testing.T) {
-	t.Parallel()
-	c := harness.New(t, harness.Options{Nodes: 3})
-	old := c.Node(3)
-	old.SetBinary(upgrade.Releases(t)[0].Binary(t))
-	for _, n := range c.Members() {
-		must(t, n.Start())
-	}
-	must(t, c.WaitReady(timeout))
-	for _, url := range c.URLs() {
-		var refusal *amqp.Error
-		if err := connect(t, url, nil).declare(nil); !errors.As(err, &refusal) || refusal.Code != amqp.PreconditionFailed {
-			t.Fatalf("%s answers %v, want 406", url, err)
-		}
-	}
-	must(t, c.Fingerprints(timeout))
-	must(t, old.Replace(t.Context(), harness.Binary(t)))
-	harness.Eventually(t, func(context.Context) error {
-		_, err := old.Do(t.Context(), "POST", "/api/upgrade/finish", nil)
-		return err
-	})
-	filled(t, old.URL(), 5).read(from("first")).want(0, 5)
 }

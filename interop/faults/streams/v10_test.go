@@ -9,7 +9,7 @@ import (
 
 	amqp10 "github.com/Azure/go-amqp"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // link is a reader over AMQP 1.0.

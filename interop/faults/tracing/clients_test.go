@@ -15,9 +15,9 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
-	"github.com/understudy-mq/understudy/cmd/spans"
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/internal/spans"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 // The spans of instrumented client libraries and those of the broker form one trace.
@@ -73,7 +73,7 @@ func wantOneTrace(t *testing.T, r *spans.Receiver, queue string) {
 		t.Errorf("the parent of %+v is not %s", deliver, publish.ID)
 	}
 	find(t, r, "ack "+queue, ours)
-	err := harness.Await(harness.Patience, func(context.Context) error {
+	err := harness.Await(harness.Timeout, func(context.Context) error {
 		clients, parent := 0, false
 		for _, s := range r.Spans() {
 			if s.Trace == publish.Trace && !ours(&s) {

@@ -12,10 +12,10 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/cmd/spans"
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/internal/loopback"
+	"github.com/understudy-mq/understudy/internal/spans"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 // This test exports spans over gRPC. The package's other tests use HTTP.

@@ -9,8 +9,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/cmd/spans"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/spans"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -65,7 +65,7 @@ func (x *client) publish(queue, id, expiration string) {
 	if err != nil {
 		x.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(x.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(x.Context(), harness.Timeout)
 	defer cancel()
 	if ok, err := confirm.WaitContext(ctx); err != nil || !ok {
 		x.Fatalf("confirm %v, %v", ok, err)
@@ -83,7 +83,7 @@ func (x *client) consume(queue string) <-chan amqp.Delivery {
 
 func next(t *testing.T, list <-chan amqp.Delivery) amqp.Delivery {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
 	select {
 	case d, ok := <-list:
@@ -100,7 +100,7 @@ func next(t *testing.T, list <-chan amqp.Delivery) amqp.Delivery {
 // find waits for a span with the name for which holds returns true.
 func find(t *testing.T, r *spans.Receiver, name string, holds func(*spans.Span) bool) (found spans.Span) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
 	all, err := r.Await(ctx, func(all []spans.Span) bool {
 		i := slices.IndexFunc(all, func(s spans.Span) bool { return s.Name == name && holds(&s) })
@@ -137,7 +137,7 @@ func leads(t *testing.T, c *harness.Cluster) (leader, other *harness.Node) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	id, _, err := c.WaitLeader(group, harness.Patience)
+	id, _, err := c.WaitLeader(group, harness.Timeout)
 	if err != nil {
 		t.Fatal(err)
 	}

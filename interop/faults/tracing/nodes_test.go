@@ -1,16 +1,14 @@
 package tracing
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/cmd/spans"
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/upgrade"
+	"github.com/understudy-mq/understudy/internal/spans"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // The subtests share three nodes, so one failure may make the later subtests fail too.
@@ -83,7 +81,7 @@ func TestTracingOnThreeNodes(t *testing.T) {
 		if err := other.Start(); err != nil {
 			t.Fatal(err)
 		}
-		if err := c.WaitReady(harness.Patience); err != nil {
+		if err := c.WaitReady(harness.Timeout); err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -97,7 +95,7 @@ func TestTracingOnThreeNodes(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := c.WaitReady(harness.Patience); err != nil {
+		if err := c.WaitReady(harness.Timeout); err != nil {
 			t.Fatal(err)
 		}
 		x := dial(t, c.Node(1), nil)
@@ -112,41 +110,4 @@ func TestTracingOnThreeNodes(t *testing.T) {
 			seen[s.ID] = s.Name
 		}
 	})
-}
-
-// Tracing is enabled by an environment variable, because the old release has no such flag and
-// ignores the variable.
-func TestNothingIsTracedUntilEveryNodeIsUpgraded(t *testing.T) {
-	r, _, web := startCollector(t)
-	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", web)
-	old := upgrade.Releases(t)[0].Binary(t)
-	c := harness.Start(t, harness.Options{Nodes: 3, Binary: old})
-	for _, n := range c.Members()[:2] {
-		if err := n.Replace(t.Context(), harness.Binary(t)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	x := dial(t, c.Node(1), nil)
-	x.declare("q", nil)
-	x.publish("q", "early", "")
-	d := next(t, x.consume("q"))
-	if err := d.Ack(false); err != nil {
-		t.Fatal(err)
-	}
-	if err := c.Node(3).Replace(t.Context(), harness.Binary(t)); err != nil {
-		t.Fatal(err)
-	}
-	harness.Eventually(t, func(ctx context.Context) error { // the nodes must first learn each other's versions
-		_, err := c.Node(3).Do(ctx, "POST", "/api/upgrade/finish", nil)
-		return err
-	})
-	x = dial(t, c.Node(3), nil)
-	for of(r, "publish q") == 0 {
-		x.publish("q", "late", "")
-	}
-	for _, s := range r.Spans() {
-		if s.Text("messaging.message.id") == "early" {
-			t.Errorf("traced with a node of the release before: %+v", s)
-		}
-	}
 }

@@ -8,8 +8,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/cmd/spans"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/spans"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // This tests sampling in a real node. cmd/internal/monitor/tracing tests the sampler alone.
@@ -25,7 +25,7 @@ func TestAShareOfAHundredThousandMessagesIsTraced(t *testing.T) {
 			t.Fatal(err)
 		}
 		if last = confirm; i%together == together-1 {
-			ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+			ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 			ok, err := last.WaitContext(ctx)
 			cancel()
 			if err != nil || !ok {

@@ -10,7 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func TestATraceContinuesAfterAPromotion(t *testing.T) {
@@ -27,7 +27,7 @@ func TestATraceContinuesAfterAPromotion(t *testing.T) {
 	if s := find(t, r, "replicate", any); s.Parent != first.Parent || s.End.Before(s.Start) {
 		t.Errorf("%+v, want the parent %s", s, first.Parent)
 	}
-	if err := p.WaitCaughtUp(harness.Patience); err != nil {
+	if err := p.WaitCaughtUp(harness.Timeout); err != nil {
 		t.Fatal(err)
 	}
 	source.Kill9()
@@ -71,7 +71,7 @@ func TestAPublishLastsAsLongAsItsConfirmWaitsForAStandby(t *testing.T) {
 	const held = time.Second
 	resumed := make(chan error, 1)
 	go func() {
-		err := harness.Await(harness.Patience, func(ctx context.Context) error {
+		err := harness.Await(harness.Timeout, func(ctx context.Context) error {
 			if q, err := source.Queue(ctx, "q"); err != nil || q.Messages == 0 {
 				return errors.Join(errors.New("the publish is not committed"), err)
 			}

@@ -11,8 +11,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/rawlink"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/rawlink"
 )
 
 const (
@@ -53,7 +53,7 @@ func newRound(c *harness.Cluster, seed uint64) *round {
 
 // run does the round on a healthy cluster, and leaves it healthy.
 func (r *round) run(ctx context.Context) error {
-	if err := r.cluster.WaitReady(harness.Patience); err != nil {
+	if err := r.cluster.WaitReady(harness.Timeout); err != nil {
 		return err
 	}
 	if err := r.choose(ctx); err != nil {
@@ -67,7 +67,7 @@ func (r *round) run(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	timeout := time.AfterFunc(harness.Patience, func() { _ = conn.Close() })
+	timeout := time.AfterFunc(harness.Timeout, func() { _ = conn.Close() })
 	defer timeout.Stop()
 	if err := r.transact(conn); err != nil {
 		return err
@@ -85,7 +85,7 @@ func (r *round) run(ctx context.Context) error {
 	if late {
 		err = errors.Join(err, victim.Start())
 	}
-	return errors.Join(err, r.cluster.WaitReady(harness.Patience), r.cluster.Fingerprints(harness.Patience))
+	return errors.Join(err, r.cluster.WaitReady(harness.Timeout), r.cluster.Fingerprints(harness.Timeout))
 }
 
 // choose finds the leader, and picks the client's node and the node to kill.
@@ -94,7 +94,7 @@ func (r *round) choose(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r.leader, _, err = r.cluster.WaitLeader(group, harness.Patience); err != nil {
+	if r.leader, _, err = r.cluster.WaitLeader(group, harness.Timeout); err != nil {
 		return err
 	}
 	r.home = 1 + r.rng.IntN(len(r.cluster.Members()))
@@ -110,7 +110,7 @@ func (r *round) onChannel(work func(*amqp.Channel) error) error {
 	id := r.victim%len(r.cluster.Members()) + 1
 	conn, err := amqp.DialConfig(r.cluster.Node(id).URL(), amqp.Config{
 		Heartbeat: 10 * time.Second,
-		Dial:      amqp.DefaultDial(harness.Patience),
+		Dial:      amqp.DefaultDial(harness.Timeout),
 	})
 	if err != nil {
 		return err
@@ -267,7 +267,7 @@ func (r *round) die(w *rawlink.Worker) error {
 func (r *round) evaluate() error {
 	all := slices.Concat(r.from, r.to)
 	survivor := r.cluster.Node(r.victim%len(r.cluster.Members()) + 1)
-	err := harness.Await(harness.Patience, func(ctx context.Context) error {
+	err := harness.Await(harness.Timeout, func(ctx context.Context) error {
 		queues, err := survivor.Queues(ctx)
 		for _, q := range queues {
 			if slices.Contains(all, q.Name) && q.Unacked > 0 {

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // go test ./interop/faults/transactions -timeout 40m -v -args -long [-runs=N] [-seed=S]

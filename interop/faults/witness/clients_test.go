@@ -15,8 +15,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 // Each library has a program "worker NAME SECONDS". Its whole configuration is AMQP_URLS, NAME as
@@ -77,7 +77,7 @@ func TestFourLibrariesSurviveASiteLossByConfigurationAlone(t *testing.T) {
 		if string(d.Body) != "unprotected" {
 			t.Fatalf("the rival received %q from the control queue", d.Body)
 		}
-	case <-time.After(harness.Patience):
+	case <-time.After(harness.Timeout):
 		t.Fatal("the delivery without a session was not requeued")
 	}
 	r.net.connect(second, clients)

@@ -7,17 +7,17 @@ import (
 
 func TestAnUnattendedFailoverWithEtcdLosesNothing(t *testing.T) {
 	r := protectedPair(t, startEtcd)
-	if out := r.must(first, "link", "status"); !strings.HasPrefix(out,
+	if out := r.must(first, "standby", "status"); !strings.HasPrefix(out,
 		"protected: If this site is lost now, the other takes over and nothing is lost.") {
-		t.Errorf("link status begins otherwise:\n%s", out)
+		t.Errorf("standby status begins otherwise:\n%s", out)
 	}
-	r.refuses(second, "--force", "link", "promote")
-	r.refuses(second, "is a standby", "link", "failover", "pause")
+	r.refuses(second, "--force", "standby", "promote")
+	r.refuses(second, "is a standby", "failover", "pause")
 	l := r.startTraffic()
 	r.sites[first].KillAll()
 	l.awaitFailover()
 	l.verify()
-	r.awaitOutput(second, "(automatic)", "link", "promote")
+	r.awaitOutput(second, "(automatic)", "standby", "promote")
 	if n := r.metric(second, "understudy_link_failovers_total"); n != 1 {
 		t.Errorf("%v failovers were counted", n)
 	}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"net"
 	"regexp"
@@ -14,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 	"github.com/understudy-mq/understudy/interop/upgrade"
 )
 
@@ -64,18 +63,18 @@ func TestAFrozenPrimaryIsFencedWhenItResumes(t *testing.T) {
 func TestTheCommandLinePausesFailoverAndForcesOnlyWithTheOtherSitesID(t *testing.T) {
 	r := pair(t, startEtcd)
 	primary, standby := r.status(first).Cluster, r.status(second).Cluster
-	r.must(first, "link", "failover", "pause")
+	r.must(first, "failover", "pause")
 	r.awaitOutput(first, "(failover-paused,", "problems")
-	r.must(first, "link", "failover", "resume")
+	r.must(first, "failover", "resume")
 	r.awaitProtected()
-	r.refuses(first, "--other-site "+standby, "link", "failover", "disable", "--force")
+	r.refuses(first, "--other-site "+standby, "failover", "disable", "--force")
 
 	r.net.isolate(first, second)
-	r.awaitOutput(second, "does not take over: the primary confirms without waiting for this standby", "link", "status")
-	r.must(first, "link", "failover", "disable", "--force", "--other-site", standby)
+	r.awaitOutput(second, "does not take over: the primary confirms without waiting for this standby", "standby", "status")
+	r.must(first, "failover", "disable", "--force", "--other-site", standby)
 	r.sites[first].KillAll()
-	r.refuses(second, "--other-site "+primary, "link", "promote", "--force")
-	r.must(second, "link", "promote", "--force", "--other-site", primary)
+	r.refuses(second, "--other-site "+primary, "standby", "promote", "--force")
+	r.must(second, "standby", "promote", "--force", "--other-site", primary)
 	r.awaitActive(second)
 }
 
@@ -116,25 +115,14 @@ func TestHAProxyAndConsulFollowTheActiveSite(t *testing.T) {
 	t.Logf("both checkers have followed after %v", time.Since(cut))
 }
 
-var release = flag.String("release", "", "the binary of 0.2.0 (default: built from the repository)")
-
-func TestAPairOfAnEarlierReleaseUpgradesAndFailsOverWithoutASnapshot(t *testing.T) {
-	old := *release
-	for _, r := range upgrade.Releases(t) {
-		if r.Version == "0.2.0" && old == "" {
-			old = r.Binary(t)
-		}
-	}
-	r := newRig(t, startEtcd, old)
+func TestAPairOfThePreviousReleaseUpgradesAndFailsOverWithoutASnapshot(t *testing.T) {
+	r := newRig(t, startEtcd, upgrade.Previous(t).Binary(t))
 	l, standby := r.startTraffic(), r.status(second).Cluster
 	for p := first; p <= second; p++ {
 		for _, n := range r.sites[p].Members() {
 			_, err := n.Terminate(t.Context())
 			n.SetBinary(harness.Binary(t))
 			check(t, errors.Join(err, n.Start(r.witness...), n.WaitReady(t.Context())))
-		}
-		if p == first {
-			r.refuses(first, "feature level 3", "link", "failover", "enable")
 		}
 	}
 	harness.Eventually(t, func(context.Context) error {

@@ -10,8 +10,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
 	"github.com/understudy-mq/understudy/interop/internal/encrypted"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 	"github.com/understudy-mq/understudy/interop/internal/oidc"
 )
 
@@ -78,5 +78,5 @@ func TestAnUnattendedFailoverWithTheProviderDownAndDifferentKeysResumesEverySess
 			t.Errorf("session %d gets message %q", id, d.MessageId)
 		}
 	}
-	r.awaitOutput(second, "(automatic)", "link", "promote")
+	r.awaitOutput(second, "(automatic)", "standby", "promote")
 }

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/checker"
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/load"
+	"github.com/understudy-mq/understudy/internal/testing/checker"
+	"github.com/understudy-mq/understudy/internal/testing/load"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // traffic is a load whose clients try the nodes of both sites.
@@ -22,7 +22,7 @@ type traffic struct {
 // startTraffic returns once the clients are served, and the pair is protected if failover is on.
 // One queue keeps its messages until the end.
 func (r *rig) startTraffic(furtherURLs ...string) traffic {
-	ctx, cancel := context.WithTimeout(r.t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(r.t.Context(), harness.Timeout)
 	defer cancel()
 	l, err := load.Start(ctx, load.Options{
 		URLs:   slices.Concat(r.sites[first].URLs(), r.sites[second].URLs(), furtherURLs),
@@ -68,7 +68,7 @@ func (l traffic) verify() {
 	t.Helper()
 	l.StopProducers()
 	l.StopConsumers()
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
 	check(t, l.Drain(ctx))
 	if report := checker.Check(l.History, l.Single); !report.OK() {

@@ -6,11 +6,12 @@ import (
 	"os/exec"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // A party is one part of the test network: a site, the clients or the witness. It has the address
@@ -21,7 +22,9 @@ const (
 	first party = iota + 1 // the site that begins as the primary
 	second
 	clients
-	third // the witness
+	third       // the witness
+	firstMember // the members of a witness that has three
+	lastMember  = firstMember + 2
 )
 
 // oneWayDelay is half the round trip between the sites.
@@ -30,8 +33,8 @@ const oneWayDelay = 10 * time.Millisecond
 // network carries the IP packets of both sites, through TUN devices and this process.
 type network struct {
 	subnet  int
-	devices [clients + 1]*os.File
-	holders [second + 1]string // the process that holds each site's namespace
+	devices [lastMember + 1]atomic.Pointer[os.File]
+	holders [lastMember + 1]string // the process that holds each namespace
 
 	mu  sync.Mutex
 	cut map[[2]party]bool
@@ -73,27 +76,31 @@ func newNetwork(t *testing.T) *network {
 	subnets = subnets%250 + 1
 	n := &network{subnet: subnets, cut: map[[2]party]bool{}}
 	for p := first; p <= clients; p++ {
-		name, other := fmt.Sprintf("tun%d-%d", n.subnet, p), n.address(p, 2)
-		n.devices[p] = harness.OpenTUN(t, name)
-		var enter []string
-		if p == clients {
-			other = n.address(third, 1)
-		} else {
-			holder := exec.Command("sleep", "infinity")
-			holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
-			start(t, holder)
-			n.holders[p] = strconv.Itoa(holder.Process.Pid)
-			run(t, "ip", "link", "set", name, "netns", n.holders[p])
-			enter = n.enter(p)
-		}
-		run(t, append(enter, "sh", "-ec", harness.NarrowLoopback+fmt.Sprintf(`ip link set %[1]s mtu 32000 txqueuelen 4096 up
+		n.attach(t, p)
+	}
+	n.devices[third].Store(n.devices[clients].Load())
+	return n
+}
+
+// attach connects a part of the test network. Each but the clients gets a namespace of its own.
+func (n *network) attach(t *testing.T, p party) {
+	name, other := fmt.Sprintf("tun%d-%d", n.subnet, p), n.address(p, 2)
+	n.devices[p].Store(harness.OpenTUN(t, name))
+	var enter []string
+	if p == clients {
+		other = n.address(third, 1)
+	} else {
+		holder := exec.Command("sleep", "infinity")
+		holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
+		start(t, holder)
+		n.holders[p] = strconv.Itoa(holder.Process.Pid)
+		run(t, "ip", "link", "set", name, "netns", n.holders[p])
+		enter = n.enter(p)
+	}
+	run(t, append(enter, "sh", "-ec", harness.NarrowLoopback+fmt.Sprintf(`ip link set %[1]s mtu 32000 txqueuelen 4096 up
 ip addr add %[2]s/32 dev %[1]s scope global; ip addr add %[3]s/32 dev %[1]s scope global
 ip route add 127.%[4]d.0.0/16 dev %[1]s src %[2]s`, name, n.address(p, 1), other, n.subnet))...)
-	}
-	for p := first; p <= clients; p++ {
-		go n.forward(p)
-	}
-	return n
+	go n.forward(p)
 }
 
 // forward delivers the packets that one part of the test network, such as a site, sends, until its
@@ -108,22 +115,22 @@ func (n *network) forward(p party) {
 	go func() {
 		for x := range delayed {
 			time.Sleep(time.Until(x.due))
-			_, _ = n.devices[x.data[18]].Write(x.data)
+			_, _ = n.devices[x.data[18]].Load().Write(x.data)
 		}
 	}()
 	for b := make([]byte, 1<<16); ; {
-		size, err := n.devices[p].Read(b)
+		size, err := n.devices[p].Load().Read(b)
 		if err != nil {
 			return
 		}
 		from, to := party(b[14]), party(b[18]) // the third byte of the IPv4 source and destination addresses
 		switch {
-		case size < 20 || b[0]>>4 != 4 || to < first || to > third:
+		case size < 20 || b[0]>>4 != 4 || to < first || to > lastMember:
 		case b[15] != 2 && b[19] != 2 && n.isCut(from, to):
 		case from <= second && to <= second:
 			delayed <- packet{time.Now().Add(oneWayDelay), append([]byte(nil), b[:size]...)}
 		default:
-			_, _ = n.devices[min(to, clients)].Write(b[:size])
+			_, _ = n.devices[to].Load().Write(b[:size])
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // invitedPair makes a protected pair with the manual's three commands. No node has a token or a
@@ -28,7 +28,7 @@ func invitedPair(t *testing.T) *rig {
 		r.sites[p] = harness.Start(t, o)
 	}
 	start(first, "--groups", "3")
-	invitation, _, _ := strings.Cut(r.must(first, "link", "invite"), "\n")
+	invitation, _, _ := strings.Cut(r.must(first, "standby", "invite"), "\n")
 	start(second, "--pair-file", r.file(invitation))
 	r.enable()
 	return r
@@ -51,7 +51,7 @@ func TestADrillTestsTheWitnessAndLeavesThePairProtected(t *testing.T) {
 	l := r.startTraffic()
 	const exposed = "understudy_link_exposed_seconds_total"
 	before, began := r.metric(first, exposed), time.Now()
-	report := r.must(second, "link", "drill")
+	report := r.must(second, "standby", "drill")
 	t.Logf("the drill took %v, and the pair was exposed for %.1f s", time.Since(began), r.metric(first, exposed)-before)
 	if !strings.Contains(report, "the witness honours conditional writes") {
 		t.Errorf("the witness was not tested:\n%s", report)

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // This test shows that nodes notice when each real witness store refuses writes. The simulation

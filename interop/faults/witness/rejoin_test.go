@@ -17,7 +17,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // A node of the former primary is killed when it logs a step of the rejoin.
@@ -97,7 +97,7 @@ func (r *rig) exported(text string) (lines int) {
 // awaitRejoin waits until all nodes of a former primary are voters of a protected standby.
 func (r *rig) awaitRejoin(p party) {
 	r.t.Helper()
-	check(r.t, harness.Await(2*harness.Patience, func(ctx context.Context) error {
+	check(r.t, harness.Await(2*harness.Timeout, func(ctx context.Context) error {
 		for _, n := range r.sites[p].Members() {
 			var s status
 			if err := n.Get(ctx, "/api/link", &s); err != nil || s.Role != "standby" || !s.Failover.Protected {

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var (
@@ -59,15 +59,28 @@ type rig struct {
 
 // newRig starts a pair whose nodes run binary, or this version if that is "".
 func newRig(t *testing.T, startStore func(*testing.T, string) store, binary string, adjust ...func(party, *harness.Options)) *rig {
-	r := &rig{t: t}
+	var n *network
+	if *long {
+		n = newNetwork(t)
+	}
+	return newRigOn(t, n, startStore, binary, adjust...)
+}
+
+// newRigOn is newRig in a given test network, or on loopback if that is nil.
+func newRigOn(t *testing.T, n *network, startStore func(*testing.T, string) store, binary string,
+	adjust ...func(party, *harness.Options),
+) *rig {
+	r := &rig{t: t, net: n}
 	host := "127.0.0.1"
 	nodes := 1
-	if *long {
-		r.net = newNetwork(t)
-		host, nodes = r.net.address(third, 1), *size
+	if n != nil {
+		host, nodes = n.address(third, 1), *size
 	}
 	r.store = startStore(t, host)
-	r.witness = append([]string{"--witness", r.store.url, "--witness-token-file", r.file(r.store.token)}, r.store.args...)
+	r.witness = append([]string{"--witness", r.store.url}, r.store.args...)
+	if r.store.token != "" {
+		r.witness = append(r.witness, "--witness-token-file", r.file(r.store.token))
+	}
 	token := r.file("a token of the tests, which is long enough")
 	args := []string{"--groups", "3"}
 	if binary == "" {
@@ -117,7 +130,7 @@ func protectedPair(t *testing.T, startStore func(*testing.T, string) store) *rig
 func (r *rig) enable() {
 	r.t.Helper()
 	harness.Eventually(r.t, func(context.Context) error {
-		_, err := r.cli(first, "link", "failover", "enable", "--after", failoverAfter)
+		_, err := r.cli(first, "failover", "enable", "--after", failoverAfter)
 		return err
 	})
 	r.awaitProtected()

@@ -17,12 +17,12 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/loopback"
 	"github.com/understudy-mq/understudy/interop/internal/conda"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
-// store is a running witness. Each requires credentials.
+// store is a running witness.
 type store struct {
 	url, token string
 	args       []string // further arguments of the nodes

@@ -12,7 +12,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 const (
@@ -128,14 +128,14 @@ func (c *chain) switchOver() {
 		_, err := c.primary.Node(1).Command(c.t.Context(), "standby", "rejoin")
 		return err
 	})
-	must(c.t, c.standby.WaitReady(harness.Patience))
+	must(c.t, c.standby.WaitReady(harness.Timeout))
 }
 
 func (c *chain) restart(n *harness.Node) {
 	_, err := n.Terminate(c.t.Context())
 	must(c.t, err)
 	must(c.t, n.Start())
-	must(c.t, c.primary.WaitReady(harness.Patience))
+	must(c.t, c.primary.WaitReady(harness.Timeout))
 }
 
 // killDuringAlarm kills the workers once the first has done half of its remaining jobs during an alarm.

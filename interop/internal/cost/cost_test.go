@@ -10,7 +10,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 	"github.com/understudy-mq/understudy/interop/upgrade"
 )
 
@@ -85,7 +85,7 @@ func compare(t *testing.T, l load, before, now counts) {
 func measure(t *testing.T, l load, m meter, binary string) counts {
 	cluster := harness.Start(t, harness.Options{
 		Nodes: l.nodes, Binary: binary, Direct: true, Wrap: m.wrap, Args: []string{"--groups", "1"},
-		// Without schedtrace a node executes itself again to set it, and so leaves valgrind.
+		// Without schedtrace a node of 0.7.0 executes itself again to set it, and so leaves valgrind.
 		Env: []string{"GOMAXPROCS=1", "GOGC=off", "GODEBUG=asyncpreemptoff=1,memprofilerate=0,schedtrace=2147483647"},
 	})
 	defer cluster.Stop()

@@ -5,9 +5,9 @@ package cost
 import (
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/rawclient"
-	"github.com/understudy-mq/understudy/interop/rawlink"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/rawlink"
 )
 
 const (
@@ -61,7 +61,7 @@ type clients struct {
 // start connects the clients to the leader.
 func (l load) start(t *testing.T, cluster *harness.Cluster) *clients {
 	must(t, cluster.Node(1).Put(t.Context(), "/api/queues/%2F/"+queue, `{"durable":true}`))
-	leader, _, err := cluster.WaitLeader(dataGroup, harness.Patience)
+	leader, _, err := cluster.WaitLeader(dataGroup, harness.Timeout)
 	must(t, err)
 	url := cluster.Node(leader).URL()
 	c := &clients{t: t, batch: l.batch, producer: l.dial(t, url), consumer: l.dial(t, url)}

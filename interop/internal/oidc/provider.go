@@ -19,7 +19,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 const version = "8.8.1"
@@ -78,6 +78,7 @@ func Start(t testing.TB, o Options) *Provider {
 		r.SetURL(p.backend.Load())
 		r.Out.Host = r.In.Host
 	}}
+	proxy.Transport = &http.Transport{DisableKeepAlives: true} // the provider may close an idle connection as a request arrives
 	over := make(chan struct{})
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/jwks" {

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/loopback"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // The fixed parts of every test directory.
@@ -128,7 +128,7 @@ func (s *Server) Start() {
 	if err := s.cmd.Start(); err != nil {
 		s.t.Fatal(err)
 	}
-	err = harness.Await(harness.Patience, func(context.Context) error {
+	err = harness.Await(harness.Timeout, func(context.Context) error {
 		c, err := net.Dial("tcp", strings.TrimPrefix(s.LDAPS, "ldaps://"))
 		if err == nil {
 			err = c.Close()

@@ -8,7 +8,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // unavailable is rabbitmqctl's exit code for a command that a node cannot carry out.
@@ -38,7 +38,7 @@ func (c ctl) prints(line string, code int, text string) {
 // soonPrints repeats a command until it has the exit code and the output.
 func (c ctl) soonPrints(line string, code int, text string) {
 	c.Helper()
-	must(c.T, harness.Await(harness.Patience, func(context.Context) error { return c.check(line, code, text) }))
+	must(c.T, harness.Await(harness.Timeout, func(context.Context) error { return c.check(line, code, text) }))
 }
 
 func TestCtlActsOnTheWholeClusterAndChecksItsOwnNode(t *testing.T) {
@@ -83,7 +83,7 @@ func TestCtlReadsAStandbyAndChangesItOnlyAfterItsPromotion(t *testing.T) {
 	for _, change := range []string{"add_user u p", "delete_vhost v", `set_policy p . {"max-length":1}`, "trace_on"} {
 		standby.prints(change, unavailable, "make changes on the primary")
 	}
-	must(t, pair.WaitCaughtUp(harness.Patience))
+	must(t, pair.WaitCaughtUp(harness.Timeout))
 	_, err := standby.Switchover(t.Context(), 0)
 	must(t, err)
 	standby.soonPrints("add_vhost new", 0, "")

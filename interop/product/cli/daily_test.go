@@ -13,7 +13,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // operator has a running node. Each check prepares its objects over HTTP or AMQP, so that it fails
@@ -72,7 +72,7 @@ func (o operator) importProgress(t *testing.T) {
 	slow := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		select {
 		case <-reported:
-		case <-time.After(harness.Patience):
+		case <-time.After(harness.Timeout):
 		}
 	}))
 	defer slow.Close()
@@ -161,7 +161,7 @@ func (o operator) consume(t *testing.T, queue, client string) {
 	o.ok(t, "publish", queue, "hello")
 	select {
 	case <-deliveries:
-	case <-time.After(harness.Patience):
+	case <-time.After(harness.Timeout):
 		t.Fatal("no delivery")
 	}
 }

@@ -19,7 +19,7 @@ import (
 	"time"
 	"unicode/utf16"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/internal/loopback"
 )
 
 // variant is one way in which an editor, a shell or a person changes a file.

@@ -17,7 +17,7 @@ import (
 	amqp10 "github.com/Azure/go-amqp"
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // detective asks a node where its messages went.
@@ -144,7 +144,7 @@ func TestOneCommandExplainsEachOutcomeOfAMessage(t *testing.T) {
 	for _, selector := range []string{"--correlation-id c-1", "--header tenant=42", "--trace-id " + traceID, "--routing-key us.created"} {
 		d.finds(selector+" --bodies --json", `"payload":"confidential"`, "!m-brief")
 	}
-	d.finds("--id none", "Not found")
+	d.finds("--id none", `Not found in vhost /: id "none"`)
 	d.finds("--id stray --until 1h", "Not found")
 	d.finds("--id none --since 30d", "!Not found", "the history begins")
 	d.finds("--limit 2", "more match", "!completely")
@@ -152,7 +152,8 @@ func TestOneCommandExplainsEachOutcomeOfAMessage(t *testing.T) {
 	d.finds("--id= --republish --yes", "--id is empty")
 	d.checkPermissions()
 
-	d.finds("--outcome purged --republish", "nothing was republished")
+	d.finds("--outcome purged --republish", "nothing was republished", "4 to queue orders")
+	d.finds("--id m-shared --republish --yes", "no queue has lost")
 	d.finds("--id stray --republish --yes", "reaches no queue")
 	d.finds("--id stray --republish --yes --to-queue dead", "Republished 1 message")
 	for _, source := range []string{"", " --again --from " + backups} {
@@ -171,7 +172,7 @@ func TestOneCommandExplainsEachOutcomeOfAMessage(t *testing.T) {
 	}
 	d.finds("--queue orders --outcome purged --republish --yes --limit 3", "incomplete: more messages match")
 	d.finds("--id none --republish --yes", "nothing was republished")
-	d.finds("--id m-old --republish --yes --user clerk:p --from "+backups, "only an administrator")
+	d.finds("--id m-old --republish --yes --user clerk:p --from "+backups, "403 forbidden")
 	audit, err := d.node.Do(t.Context(), "GET", "/api/audit", nil)
 	if !bytes.Contains(audit, []byte("messages_searched")) || !bytes.Contains(audit, []byte("messages_republished")) {
 		t.Errorf("the audit log has %s: %v", audit, err)
@@ -207,8 +208,8 @@ func (d detective) checkPermissions() {
 		strings.NewReader(`{"to_queue":"dead","refs":["`+found.Messages[0].Ref+`"]}`))
 	d.must(err)
 	d.must(answer.Body.Close())
-	if answer.StatusCode != http.StatusNotFound {
-		d.Errorf("republishing the message of an unreadable queue gives %s", answer.Status)
+	if answer.StatusCode != http.StatusForbidden {
+		d.Errorf("republishing without the tag administrator gives %s", answer.Status)
 	}
 }
 
@@ -219,7 +220,7 @@ func TestASearchSpansSeveralEncryptedBackups(t *testing.T) {
 		_, err := d.node.Command(t.Context(), args...)
 		d.must(err)
 	}
-	identity, err := age.GenerateX25519Identity()
+	identity, err := age.GenerateHybridIdentity()
 	d.must(err)
 	key := filepath.Join(t.TempDir(), "key")
 	d.must(os.WriteFile(key, []byte(identity.String()), 0o600))
@@ -243,7 +244,7 @@ func TestASearchSpansSeveralEncryptedBackups(t *testing.T) {
 	d.finds("--bodies --republish --yes"+from, "monday", "Republished 2 messages")
 	receiver, err := session.NewReceiver(t.Context(), "/queues/q", &amqp10.ReceiverOptions{Credit: 2})
 	d.must(err)
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
 	for _, want := range []string{"monday <nil>", " [tuesday]"} {
 		m, err := receiver.Receive(ctx, nil)
@@ -252,7 +253,8 @@ func TestASearchSpansSeveralEncryptedBackups(t *testing.T) {
 			t.Errorf("received %q, want %q", got, want)
 		}
 	}
-	_, err = d.node.Do(ctx, "POST", "/api/message-history/%2F/republish", strings.NewReader(`{"refs":["1-1"],"records":["AQABcQIAAAU="]}`))
+	_, err = d.node.Do(ctx, "POST", "/api/message-history/%2F/republish",
+		strings.NewReader(`{"to_queue":"q","refs":["1-1"],"records":["AQABcQIAAAU="]}`))
 	if !strings.Contains(fmt.Sprint(err), "malformed") {
 		t.Errorf("a record without its body gives %v", err)
 	}

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -27,7 +27,7 @@ type environment []string
 
 // command returns a run of the binary that ends with the test.
 func (e environment) command(t *testing.T, args ...string) *exec.Cmd {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*harness.Timeout)
 	t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, harness.Binary(t), args...)
 	cmd.Env = append(os.Environ(), e...)

@@ -11,7 +11,7 @@ import (
 	amqp10 "github.com/Azure/go-amqp"
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // conditionOf returns "ok", or the condition of an error of AMQP 1.0.
@@ -26,7 +26,7 @@ func conditionOf(err error) string {
 
 // inSession runs a step on a new connection of AMQP 1.0, and returns how it has ended.
 func (c *client) inSession(step func(context.Context, *amqp10.Session) error) string {
-	ctx, cancel := context.WithTimeout(c.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(c.Context(), harness.Timeout)
 	defer cancel()
 	options := &amqp10.ConnOptions{HostName: "vhost:" + c.vhost, SASLType: amqp10.SASLTypePlain(c.user, c.user)}
 	conn, err := amqp10.Dial(ctx, "amqp://"+c.node.AMQP, options)

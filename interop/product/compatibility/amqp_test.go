@@ -145,9 +145,6 @@ var scenarios = map[string]func(c *client){
 		}
 	},
 	"fragmented vhost": func(c *client) {
-		if c.position < withLogExchange {
-			return
-		}
 		c.call("PUT", "vhosts/split", `{"fragments":2}`)
 		c.call("PUT", "permissions/split/guest", allPermissions)
 		split := c.client("guest", "split")

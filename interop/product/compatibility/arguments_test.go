@@ -13,7 +13,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // argumentNames returns every name in the broker's source code that looks like an argument, apart
@@ -62,16 +62,9 @@ func with(arguments amqp.Table, key string, value any) amqp.Table {
 	return all
 }
 
-func (r *run) queueTypes() []string {
-	if r.position == 0 {
-		return []string{"classic", "quorum"}
-	}
-	return []string{"classic", "quorum", "stream"}
-}
-
 // tryArguments gives every argument to every kind of queue, exchange, binding and consumer.
 func tryArguments(r *run) {
-	for _, kind := range r.queueTypes() {
+	for _, kind := range []string{"classic", "quorum", "stream"} {
 		r.inVhost(func(c *client) { c.tryQueue(kind) })
 	}
 	for _, kind := range []string{"headers", "x-consistent-hash", "x-delayed-message"} {

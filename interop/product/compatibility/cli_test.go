@@ -13,12 +13,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // command runs a subcommand of a binary against the node, and returns its output and exit code.
 func (r *run) command(binary string, args ...string) (output string, code int) {
-	ctx, cancel := context.WithTimeout(r.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(r.Context(), harness.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary, args...)
 	if slices.Contains([]string{"publish", "get"}, args[0]) {
@@ -35,37 +35,26 @@ func (r *run) command(binary string, args ...string) (output string, code int) {
 	return stdout.String(), cmd.ProcessState.ExitCode()
 }
 
-// commandLines has the listings and the other commands that each release has added, oldest first.
-var commandLines = []struct{ listings, others string }{
-	{
-		listings: `queues list, exchanges list, bindings list, policies list, users list, vhosts list, permissions list, connections list,
-			consumers list, sessions list, members list, link status, status`,
-		others: `users add cli secret monitoring, users password cli other, users tags cli, permissions set cli a b c,
-			permissions clear cli, users delete cli, users delete cli, vhosts add cli, vhosts delete cli,
-			policies set cli ^cli {"max-length":1}, policies delete cli, publish cli body, get cli, get cli, get none,
-			queues purge cli, queues delete none, definitions export, queues list --unknown`,
-	},
-	{
-		listings: `audit, problems, upgrade status, shovels list, parameters list, queues messages orders --vhost shop`,
-		others:   `health ready, health live, problems, queues pause cli, queues resume cli`,
-	},
-	{listings: `groups list, encryption status`},
-	{
-		listings: `nodes list, standby status, settings list, messages find --queue orders --vhost shop`,
-		others: `queues add added, queues show added, exchanges add added, bindings add amq.topic added, messages find --queue none,
-			messages find --id none, log-level show, backup show`,
-	},
-	{
-		listings: `delayed list, retained list, retained count, queues messages orders --vhost shop --handles`,
-		others: `publish cli body, messages delete cli --routing-key cli --dry-run, messages move cli --routing-key cli --to added --yes,
-			messages delete added --routing-key cli --yes, messages delete cli --id none --yes, delayed cancel --id none --yes,
-			delayed release --id none --yes, retained show none, retained delete --all --dry-run, messages find --publisher guest`,
-	},
-	{
-		listings: `migrate status, migrate show, migrate return check`,
-		others:   `migrate return export, migrate stop, migrate finish, vhosts add cli, vhosts delete cli --yes, upgrade postpone --for never`,
-	},
-}
+// The command lines, separated by commas.
+const (
+	listings = `queues list, exchanges list, bindings list, policies list, users list, vhosts list, permissions list, connections list,
+		consumers list, sessions list, nodes list, standby status, status, status --verbose, audit, problems, upgrade status,
+		shovels list, parameters list, queues messages orders --vhost shop, groups list, encryption status, settings list,
+		messages find --queue orders --vhost shop, delayed list, retained list, retained count,
+		queues messages orders --vhost shop --handles, migrate status, migrate show, migrate return check`
+
+	otherCommands = `users add cli secret monitoring, users password cli other, users tags cli, permissions set cli a b c,
+		permissions delete cli, users delete cli, users delete cli, vhosts add cli, vhosts delete cli,
+		policies set cli ^cli {"max-length":1}, policies delete cli, publish cli body, get cli, get cli, get none,
+		queues purge cli, queues delete none, definitions export, queues list --unknown,
+		health ready, health live, queues pause cli, queues resume cli,
+		queues add added, queues show added, exchanges add added, bindings add amq.topic added, messages find --queue none,
+		messages find --id none, log-level show, backup show,
+		publish cli body, messages delete cli --routing-key cli --dry-run, messages move cli --routing-key cli --to added --yes,
+		messages delete added --routing-key cli --yes, messages delete cli --id none --yes, delayed cancel --id none --yes,
+		delayed release --id none --yes, retained show none, retained delete --all --dry-run, messages find --publisher guest,
+		migrate return export, migrate stop, migrate finish, vhosts add cli, vhosts delete cli --yes, upgrade postpone --for never`
+)
 
 // runCommands runs the commands of the release with the node's own binary. The release's binary
 // runs the listings too, as on an operator's host that was not upgraded.
@@ -73,20 +62,15 @@ func runCommands(r *run) {
 	c := r.consuming()
 	defer c.close()
 	r.call("PUT", "queues/%2F/cli", `{"durable":true}`)
-	for _, added := range commandLines[:r.position+1] {
-		for line := range strings.SplitSeq(added.listings, ",") {
-			r.list(strings.Fields(line))
-		}
-		for i, line := range strings.Split(added.others, ",") {
-			if args := strings.Fields(line); len(args) > 0 {
-				_, code := r.command(r.binary, args...)
-				r.see(fmt.Sprintf("command %d, %s", i+1, strings.Join(args, " ")), code)
-			}
-		}
+	for line := range strings.SplitSeq(listings, ",") {
+		r.list(strings.Fields(line))
 	}
-	if r.position >= withFrontEnds {
-		r.inVhost(republish)
+	for i, line := range strings.Split(otherCommands, ",") {
+		args := strings.Fields(line)
+		_, code := r.command(r.binary, args...)
+		r.see(fmt.Sprintf("command %d, %s", i+1, strings.Join(args, " ")), code)
 	}
+	r.inVhost(republish)
 }
 
 var heading = regexp.MustCompile(`(?m)^[A-Z][A-Z /_-]+  [A-Z][A-Z /_-]+$`)

@@ -12,7 +12,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // client is a connection of AMQP 0-9-1 that keeps a transcript. After an error, its methods do
@@ -134,7 +134,7 @@ func (c *client) take(queue string, step func(amqp.Delivery) error) *client {
 	return c.do(func(ch *amqp.Channel) error {
 		var m amqp.Delivery
 		var refusal error
-		err := harness.Await(harness.Patience, func(context.Context) error {
+		err := harness.Await(harness.Timeout, func(context.Context) error {
 			var found bool
 			m, found, refusal = ch.Get(queue, false)
 			if !found && refusal == nil {

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 	"github.com/understudy-mq/understudy/interop/upgrade"
 )
 
@@ -19,41 +19,30 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 var only = flag.String("only", "", "run only these programs, such as mqtt,http; obsolete lines are then not reported")
 
-// programs run in this order. since is the position of the first release that can run one.
+// programs run in this order.
 var programs = []struct {
-	name  string
-	since int
-	run   func(*run)
+	name string
+	run  func(*run)
 }{
-	{"again", 0, redeclare},
-	{"metrics", 0, readMetrics},
-	{"http", 0, callRoutes},
-	{"cli", 0, runCommands},
-	{"amqp", 0, runScenarios},
-	{"reports", 0, readReports},
-	{"arguments", 0, tryArguments},
-	{"amqp10", 1, attachLinks},
-	{"mqtt", withFrontEnds, speakMQTT},
-	{"stomp", withFrontEnds, speakSTOMP},
-	{"groups", withGroups, useGroups},
-	{"sidecar", withSidecar, runBehindSidecar},
+	{"again", redeclare},
+	{"metrics", readMetrics},
+	{"http", callRoutes},
+	{"cli", runCommands},
+	{"amqp", runScenarios},
+	{"reports", readReports},
+	{"arguments", tryArguments},
+	{"amqp10", attachLinks},
+	{"mqtt", speakMQTT},
+	{"stomp", speakSTOMP},
+	{"groups", useGroups},
+	{"sidecar", runBehindSidecar},
 }
-
-// The positions of the first releases with the log exchange, with MQTT and STOMP, with message
-// groups, and with the sidecar.
-const (
-	withLogExchange = 2
-	withFrontEnds   = 3
-	withGroups      = 4
-	withSidecar     = 5
-)
 
 // run is one execution of the programs.
 type run struct {
 	*testing.T
 	node     *harness.Node
-	position int    // of the release that is compared, oldest first
-	released string // that release's binary
+	released string // the previous release's binary
 	binary   string // the node's binary
 	sidecar  string // the address for AMQP 0-9-1 clients, if they use a sidecar
 	program  string
@@ -76,14 +65,16 @@ func selected(program string) bool {
 	return *only == "" || slices.Contains(strings.Split(*only, ","), program)
 }
 
-// startRelease starts a node with the settings that a release knows.
-func startRelease(t *testing.T, position int, binary string) *run {
-	o := harness.Options{Binary: binary, FrontEnds: position >= withFrontEnds}
-	if position >= withLogExchange {
-		o.Args = []string{"--log-exchange"}
-	}
-	r := &run{T: t, node: harness.Start(t, o).Node(1), position: position, binary: binary, seen: results{}}
-	r.released = upgrade.Releases(t)[position].Binary(t)
+// previous returns the release with which this version is compared.
+func previous(t *testing.T) upgrade.Release {
+	releases := upgrade.Releases(t)
+	return releases[len(releases)-1]
+}
+
+// start starts a new node with a binary.
+func start(t *testing.T, binary string) *run {
+	o := harness.Options{Binary: binary, FrontEnds: true, Args: []string{"--log-exchange"}}
+	r := &run{T: t, node: harness.Start(t, o).Node(1), released: previous(t).Binary(t), binary: binary, seen: results{}}
 	r.awaitLevel(r.level().Reads)
 	return r
 }
@@ -119,7 +110,7 @@ func (r *run) finalize() {
 	r.call("POST", "upgrade/finish", "")
 }
 
-// awaitHistory waits for the figures of the message history. As in 0.5.0, a node has none in its first second.
+// awaitHistory waits for the figures of the message history. A node has none in its first second.
 func (r *run) awaitHistory() {
 	harness.Eventually(r, func(context.Context) error {
 		if _, status := r.request("guest", "GET", "/api/status", ""); !strings.Contains(status, `"window_seconds"`) {
@@ -131,8 +122,8 @@ func (r *run) awaitHistory() {
 
 // observe has one binary create a cluster with users and queues, and restarts it with another. It
 // then runs the programs.
-func observe(t *testing.T, position int, creator, successor string, finalize bool) results {
-	r := startRelease(t, position, creator)
+func observe(t *testing.T, creator, successor string, finalize bool) results {
+	r := start(t, creator)
 	defer r.node.Kill9()
 	r.furnish()
 	created := r.level().Reads
@@ -143,11 +134,9 @@ func observe(t *testing.T, position int, creator, successor string, finalize boo
 		created = r.level().Reads
 	}
 	r.awaitLevel(created)
-	if successor == harness.Binary(t) {
-		r.awaitHistory()
-	}
+	r.awaitHistory()
 	for _, p := range programs {
-		if position >= p.since && selected(p.name) {
+		if selected(p.name) {
 			r.program = p.name
 			p.run(r)
 		}
@@ -155,33 +144,27 @@ func observe(t *testing.T, position int, creator, successor string, finalize boo
 	return r.seen
 }
 
-func TestThisVersionBehavesLikeEachRelease(t *testing.T) {
-	listed, now := allowances(t), harness.Binary(t)
-	for position, release := range upgrade.Releases(t) {
-		t.Run(release.Version, func(t *testing.T) {
+func TestThisVersionBehavesLikeThePreviousRelease(t *testing.T) {
+	listed, old, now := allowances(t), previous(t).Binary(t), harness.Binary(t)
+	want := observe(t, old, old, false)
+	t.Logf("%d observations", len(want))
+	for _, stage := range stages {
+		t.Run(stage, func(t *testing.T) {
 			t.Parallel()
-			old := release.Binary(t)
-			want := observe(t, position, old, old, false)
-			t.Logf("%d observations", len(want))
-			for _, stage := range stages {
-				t.Run(stage, func(t *testing.T) {
-					t.Parallel()
-					creator := old
-					if stage == stageNew {
-						creator = now
-					}
-					got := observe(t, position, creator, now, stage == stageFinalized)
-					report(t, listed, release.Version, stage, differences(want, got))
-				})
+			creator := old
+			if stage == stageNew {
+				creator = now
 			}
+			got := observe(t, creator, now, stage == stageFinalized)
+			report(t, listed, stage, differences(want, got))
 		})
 	}
 }
 
-func report(t *testing.T, listed []allowance, release, stage string, found []string) {
-	unlisted, obsolete := reconcile(listed, release, stage, found)
+func report(t *testing.T, listed []allowance, stage string, found []string) {
+	unlisted, obsolete := reconcile(listed, stage, found)
 	if len(unlisted) > 0 {
-		prefix := fmt.Sprintf("\n%s | %s | ", release, stage)
+		prefix := fmt.Sprintf("\n%s | ", stage)
 		t.Errorf("restore the release's behaviour, or list these in %s:%s%s", differencesFile, prefix, strings.Join(unlisted, prefix))
 	}
 	if len(obsolete) > 0 && *only == "" {

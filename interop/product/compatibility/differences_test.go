@@ -12,7 +12,7 @@ import (
 
 const differencesFile = "testdata/differences.txt"
 
-// The clusters of this version that are compared with a release.
+// The clusters of this version that are compared with the previous release.
 const (
 	stageNew         = "new"
 	stageUnfinalized = "unfinalized"
@@ -29,9 +29,9 @@ type results map[string]string
 
 // allowance is a line of differencesFile.
 type allowance struct {
-	line             int
-	releases, stages []string
-	pattern          *regexp.Regexp // matches the text of a difference
+	line    int
+	stages  []string
+	pattern *regexp.Regexp // matches the text of a difference
 }
 
 // parseAllowances parses the text of differencesFile, whose header describes the format.
@@ -42,12 +42,12 @@ func parseAllowances(text string) (list []allowance, err error) {
 			explained = line != ""
 			continue
 		}
-		f := strings.SplitN(line, " | ", 3)
-		if len(f) != 3 || !strings.Contains(f[2], " => ") || !explained {
-			return nil, fmt.Errorf("line %d: want RELEASES | STAGES | NAME: BEFORE => AFTER, below a comment with the reason", i+1)
+		f := strings.SplitN(line, " | ", 2)
+		if len(f) != 2 || !strings.Contains(f[1], " => ") || !explained {
+			return nil, fmt.Errorf("line %d: want STAGES | NAME: BEFORE => AFTER, below a comment with the reason", i+1)
 		}
-		a := allowance{line: i + 1, releases: strings.Fields(f[0]), stages: strings.Fields(f[1]), pattern: compile(f[2])}
-		if f[1] == "all" {
+		a := allowance{line: i + 1, stages: strings.Fields(f[0]), pattern: compile(f[1])}
+		if f[0] == "all" {
 			a.stages = stages
 		}
 		if slices.ContainsFunc(a.stages, func(s string) bool { return !slices.Contains(stages, s) }) {
@@ -81,12 +81,12 @@ func differences(release, now results) (found []string) {
 	return found
 }
 
-// reconcile returns the differences that no line allows for a release and a stage, and the numbers of
+// reconcile returns the differences that no line allows in a stage, and the numbers of
 // the lines that allow none of them.
-func reconcile(list []allowance, release, stage string, found []string) (unlisted []string, obsolete []int) {
+func reconcile(list []allowance, stage string, found []string) (unlisted []string, obsolete []int) {
 	unlisted = slices.Clone(found)
 	for _, a := range list {
-		if !slices.Contains(a.releases, release) || !slices.Contains(a.stages, stage) {
+		if !slices.Contains(a.stages, stage) {
 			continue
 		}
 		if !slices.ContainsFunc(found, a.pattern.MatchString) {
@@ -111,11 +111,9 @@ func allowances(t *testing.T) []allowance {
 }
 
 func TestEveryListedDifferenceHasAReason(t *testing.T) {
-	if len(allowances(t)) == 0 {
-		t.Errorf("%s lists nothing", differencesFile)
-	}
+	allowances(t)
 	for _, text := range []string{
-		"1 | all | a: b => c", "# why\n\n1 | all | a: b => c", "# why\n1 | old | a: b => c", "# why\n1 | all | a",
+		"all | a: b => c", "# why\n\nall | a: b => c", "# why\nold | a: b => c", "# why\nall | a",
 	} {
 		if _, err := parseAllowances(text); err == nil {
 			t.Errorf("%q is accepted", text)
@@ -124,13 +122,13 @@ func TestEveryListedDifferenceHasAReason(t *testing.T) {
 }
 
 func TestUnlistedAndObsoleteDifferencesAreFound(t *testing.T) {
-	list, err := parseAllowances("# why\n1 2 | all | <a,b> *: ok => 406\n1 | new | c: 1 => 2\n2 | new | gone: 1 => missing")
+	list, err := parseAllowances("# why\nall | <a,b> *: ok => 406\nnew | c: 1 => 2\nfinalized | gone: 1 => missing")
 	if err != nil {
 		t.Fatal(err)
 	}
 	release := results{"a x": "ok", "b y": "ok", "c": "1", "gone": "1"}
 	found := differences(release, results{"a x": "406", "b y": "403", "c": "1", "added": "1"})
-	unlisted, obsolete := reconcile(list, "1", stageNew, found)
+	unlisted, obsolete := reconcile(list, stageNew, found)
 	if !slices.Equal(unlisted, []string{"b y: ok => 403", "gone: 1 => missing"}) || !slices.Equal(obsolete, []int{3}) {
 		t.Errorf("unlisted %q, obsolete lines %d", unlisted, obsolete)
 	}

@@ -1,6 +1,6 @@
 // Package compatibility runs the same client programs, HTTP requests, commands and selectors of
-// metrics against each release and against this version: on a new cluster, and on one that the
-// release has created, before and after the upgrade is finalized.
+// metrics against the previous release and against this version: on a new cluster, and on one that
+// the release has created, before and after the upgrade is finalized.
 //
 // Guarantees: every result that differs from the release's is listed in testdata/differences.txt
 // with a reason, and every listed difference still occurs. The arguments that the programs try are

@@ -14,13 +14,13 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // request sends a request as a user, or without a login if user is "".
 func (r *run) request(user, method, path, body string) (status int, response string) {
 	r.Helper()
-	ctx, cancel := context.WithTimeout(r.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(r.Context(), harness.Timeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, method, "http://"+r.node.Admin+path, strings.NewReader(body))
 	r.must(err)

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // The first bytes of MQTT's packets.
@@ -37,7 +37,7 @@ type device struct {
 func (r *run) dial(address string) (net.Conn, *bufio.Reader) {
 	conn, err := net.Dial("tcp", address)
 	r.must(err)
-	r.must(conn.SetDeadline(time.Now().Add(harness.Patience)))
+	r.must(conn.SetDeadline(time.Now().Add(harness.Timeout)))
 	return conn, bufio.NewReader(conn)
 }
 

@@ -10,10 +10,7 @@ import (
 
 // readReports has each user read the broker's exchanges, and route messages into them.
 func readReports(r *run) {
-	exchanges := []string{"amq.rabbitmq.trace", "amq.session"}
-	if r.position >= withLogExchange {
-		exchanges = append(exchanges, "amq.rabbitmq.log", "amq.rabbitmq.event")
-	}
+	exchanges := []string{"amq.rabbitmq.trace", "amq.session", "amq.rabbitmq.log", "amq.rabbitmq.event"}
 	for _, exchange := range exchanges {
 		for _, user := range []string{"app", "narrow", "monitor"} {
 			r.tryReader(user, exchange)

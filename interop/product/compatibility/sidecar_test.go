@@ -2,7 +2,7 @@
 
 package compatibility
 
-import "github.com/understudy-mq/understudy/interop/harness"
+import "github.com/understudy-mq/understudy/interop/internal/harness"
 
 // runBehindSidecar runs the scenarios of AMQP 0-9-1 through the release's sidecar.
 func runBehindSidecar(r *run) {

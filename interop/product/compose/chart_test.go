@@ -16,8 +16,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 const chart = "../../../deploy/chart"
@@ -60,15 +60,15 @@ var everything = map[string]any{
 
 // needed returns the chart's required values, merged with more.
 func needed(more map[string]any) map[string]any {
-	all := map[string]any{"image": "registry.example/understudy:0.0.0", "passwordSecret": "first"}
+	all := map[string]any{"image": "registry.example/understudy:0.0.0", "passwordSecret": "first", "peerSecret": "peers"}
 	for key, value := range more {
 		all[key] = value
 	}
 	return all
 }
 
-func TestAChartWithoutAnImageOrAPasswordNamesTheMissingValue(t *testing.T) {
-	for _, name := range []string{"image", "passwordSecret"} {
+func TestAChartWithoutAnImageOrASecretNamesTheMissingValue(t *testing.T) {
+	for _, name := range []string{"image", "passwordSecret", "peerSecret"} {
 		if _, err := render(t, needed(map[string]any{name: ""})); err == nil || !strings.Contains(err.Error(), name+": ") {
 			t.Errorf("without %s: %v", name, err)
 		}
@@ -173,7 +173,7 @@ func TestKubernetesAcceptsTheChartsManifests(t *testing.T) {
 		cmd := validator("validate", "1.28")
 		cmd.Stdin = strings.NewReader(text)
 		if out, err := cmd.CombinedOutput(); err != nil ||
-			string(out) != "NetworkPolicy\nPodDisruptionBudget\nService\nService\n"+besides+"StatefulSet\n" {
+			string(out) != "NetworkPolicy\nPodDisruptionBudget\nService\nService\nService\n"+besides+"StatefulSet\n" {
 			t.Errorf("%v: %s\n%s", err, out, text)
 		}
 	}
@@ -251,6 +251,9 @@ func pods(t *testing.T, values map[string]any, folder string) map[string]*servic
 			all[name] = w.Spec.Template.Spec.Containers[0].play(name, index, folder)
 		}
 	}
+	for _, s := range all {
+		s.replace("peer://mq-join.apps", "peer://mq-1.mq-nodes.apps")
+	}
 	place(t, all, func(name string) string { return name + ".mq-nodes.apps.svc.cluster.local" })
 	for _, s := range all {
 		s.replace("mq.apps.svc.cluster.local:15672", all["mq-1"].admin, "=mq-nodes.apps.svc.cluster.local", "=127.0.0.1")
@@ -266,7 +269,9 @@ func TestThePeerSecretReachesEveryNodeAndProxy(t *testing.T) {
 	const variable = "UNDERSTUDY_PEER_SECRET"
 	folder := secrets(t)
 	for secret, want := range map[string]string{"": "", "peers": "the key secret of peers"} {
-		all := pods(t, object{"peerSecret": secret, "nodes": 1, "moreNodes": 1, "proxies": object{"count": 1}}, folder)
+		values := object{"peerSecret": secret, "nodes": 1, "moreNodes": 1, "proxies": object{"count": 1}}
+		values["settings"] = object{"peer-secret-optional": secret == ""}
+		all := pods(t, values, folder)
 		for _, name := range []string{"mq-1", "mq-2", "mq-proxy-51"} {
 			if got := all[name].Environment[variable]; got != want {
 				t.Errorf("with peerSecret %q, %s has %s=%q", secret, name, variable, got)
@@ -279,6 +284,9 @@ func TestThePeerSecretReachesEveryNodeAndProxy(t *testing.T) {
 func TestFurtherPodsAndAProxyJoinOverTLSAndTheBackupHasTheirCluster(t *testing.T) {
 	folder := secrets(t)
 	all := pods(t, everything, folder)
+	for _, s := range all {
+		s.Command = slices.DeleteFunc(s.Command, func(arg string) bool { return arg == "--amqp=off" }) // the test's client has no TLS
+	}
 	first := all["mq-1"]
 	first.start(t)
 	first.ready(t)
@@ -286,7 +294,7 @@ func TestFurtherPodsAndAProxyJoinOverTLSAndTheBackupHasTheirCluster(t *testing.T
 		all[name].start(t)
 	}
 	harness.Eventually(t, func(context.Context) error {
-		said, err := first.ask(t, "members", "list")
+		said, err := first.ask(t, "nodes", "list")
 		if err != nil || strings.Count(said, "voter") != 3 || strings.Count(said, "proxy") != 1 || strings.Count(said, "zone-") != 4 {
 			return fmt.Errorf("the members are %s (%v)", said, err)
 		}

@@ -13,7 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 const file, standbyFile = "../../../deploy/files/compose.yaml", "../../../deploy/files/compose.standby.yaml"
@@ -21,7 +21,7 @@ const file, standbyFile = "../../../deploy/files/compose.yaml", "../../../deploy
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 // settings are the variables that the user of the Compose file must set.
-var settings = map[string]string{"UNDERSTUDY_VERSION": "0.0.0", "UNDERSTUDY_PASSWORD": password}
+var settings = map[string]string{"UNDERSTUDY_VERSION": "0.0.0", "UNDERSTUDY_PASSWORD": password, "UNDERSTUDY_PEER_SECRET": "a secret"}
 
 var variable = regexp.MustCompile(`\$\{(\w+)[^}]*\}`)
 
@@ -60,7 +60,7 @@ func TestTheStandbyOfTheComposeFilesTakesOver(t *testing.T) {
 	_, err := all["node1"].ready(t).QueueDeclare("q", true, false, false, false, nil)
 	must(t, err)
 	harness.Eventually(t, func(context.Context) error { // succeeds once the standby replicates
-		_, err := all["standby1"].ask(t, "link", "switchover")
+		_, err := all["standby1"].ask(t, "standby", "switchover")
 		return err
 	})
 	_, err = all["standby1"].ready(t).QueueDeclarePassive("q", true, false, false, false, nil)

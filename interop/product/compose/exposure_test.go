@@ -83,3 +83,23 @@ func TestTheChartJoinsOverTLSAndKeepsLargeNumbers(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+func TestACertificateForClientsClosesThePlainPortUnlessItIsSet(t *testing.T) {
+	for _, c := range []struct {
+		settings object
+		want     []int
+	}{{nil, []int{5671, 15672}}, {object{"amqp": ":5672"}, []int{5672, 5671, 15672}}} {
+		if got, _ := openPorts(t, object{"tls": object{"clientSecret": "clients"}, "settings": c.settings}); !slices.Equal(got, c.want) {
+			t.Errorf("with %v, the Service has %v", c.settings, got)
+		}
+	}
+}
+
+func TestOnlyAnOptionalPeerSecretLetsANodeJoinWithAPlainPassword(t *testing.T) {
+	for optional, want := range map[bool]string{false: "--join=peer://mq-join.", true: "--join=http://mq."} {
+		text, err := render(t, needed(object{"settings": object{"peer-secret-optional": optional}}))
+		if err != nil || !strings.Contains(text, want) || strings.Contains(text, "name: mq-join") == optional {
+			t.Errorf("optional: %v: %v\n%s", optional, err, text)
+		}
+	}
+}

@@ -21,9 +21,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/internal/loopback"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 // apiServer is a kube-apiserver with its etcd, on loopback. No controller or kubelet runs.
@@ -53,7 +53,7 @@ func startAPIServer(t *testing.T) *apiServer {
 	must(t, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(cert)
-	s.client = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}, Timeout: harness.Patience}
+	s.client = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}, Timeout: harness.Timeout}
 	must(t, harness.Await(5*time.Minute, func(context.Context) error { return s.call(http.MethodGet, "/readyz", nil, nil) }))
 	return s
 }
@@ -196,11 +196,21 @@ func TestAnUpdateDoesNotStopASecondNodeWhileOneIsDown(t *testing.T) {
 		t.Fatalf("the hook ended while a node is down: %v", err)
 	default: // TestPreStopWaitsWhileTheQuorumNeedsTheNode watches the wait in simulated time
 	}
+	must(t, exec.CommandContext(t.Context(), harness.Binary(t), "pre-stop", "--now").Run())
+	select {
+	case <-done:
+	case <-time.After(harness.Timeout):
+		t.Fatal("the hook still waits after pre-stop --now")
+	}
+	if exec.CommandContext(t.Context(), harness.Binary(t), "pre-stop", "--now").Run() == nil {
+		t.Error("pre-stop --now reports success although no hook waits")
+	}
+	_, done = next.preStop(t)
 	sick.start(t)
 	select {
 	case err := <-done:
 		must(t, err)
-	case <-time.After(2 * harness.Patience):
+	case <-time.After(2 * harness.Timeout):
 		t.Fatal("the hook still waits after the repair")
 	}
 	next.kill()
@@ -229,7 +239,7 @@ func TestOnlyAClusterWithANodeToSpareWaitsBeforeAStop(t *testing.T) {
 }
 
 func TestTheChartsSettingsReachTheNodeAsTheyWereWritten(t *testing.T) {
-	s := pods(t, object{"settings": object{
+	s := pods(t, object{"tls": object{"nodeSecret": "nodes"}, "settings": object{
 		"max-message-bytes": 67108864, "sessions-per-user-max": 4000000000, "link-hold-seconds": "6h", "memory-high": "50%",
 		"loopback-users": []string{"a", "b"}, "trace": false, "trace-inject": true, "log-level": nil,
 	}}, secrets(t))["mq-1"]

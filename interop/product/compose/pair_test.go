@@ -16,8 +16,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/loopback"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 const witnessFile = "../../../deploy/files/compose.witness.yaml"
@@ -54,7 +54,7 @@ func (s *service) awaitOutput(t *testing.T, want string, args ...string) {
 func failsOverAndRejoins(t *testing.T, primary, standby []*service) {
 	_, err := primary[0].ready(t).QueueDeclare("q", true, false, false, false, nil)
 	must(t, err)
-	primary[0].awaitOutput(t, "nothing is lost", "link", "failover", "enable")
+	primary[0].awaitOutput(t, "nothing is lost", "failover", "enable")
 	for _, s := range primary {
 		s.kill()
 	}
@@ -64,7 +64,7 @@ func failsOverAndRejoins(t *testing.T, primary, standby []*service) {
 	for _, s := range primary {
 		s.start(t)
 	}
-	primary[0].awaitOutput(t, `"role":"standby"`, "link", "status", "--json")
+	primary[0].awaitOutput(t, `"role":"standby"`, "standby", "status", "--json")
 }
 
 func TestThePairOfTheComposeFilesFailsOverAndRejoins(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // publisher publishes numbered messages, each once the one before is confirmed, and continues at
@@ -72,7 +72,7 @@ func hold(t *testing.T, s *service) (*amqp.Channel, amqp.Delivery) {
 	select {
 	case d := <-list:
 		return ch, d
-	case <-time.After(harness.Patience):
+	case <-time.After(harness.Timeout):
 		t.Fatal("no delivery")
 		return nil, amqp.Delivery{}
 	}
@@ -150,7 +150,7 @@ func TestPodsThatAreReplacedOneByOneLoseNothingAndNoSessionEnds(t *testing.T) {
 // await waits until a health check of the service succeeds.
 func (s *service) await(t *testing.T, path string) {
 	t.Helper()
-	err := harness.Await(harness.Patience, func(context.Context) error {
+	err := harness.Await(harness.Timeout, func(context.Context) error {
 		answer, err := http.Get("http://" + s.admin + path)
 		if err != nil {
 			return err

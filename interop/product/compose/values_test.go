@@ -17,6 +17,7 @@ func twoSites(more object) object {
 	all := object{"image": "registry.example/understudy:0.0.0", "secret": "all", "siteName": "west", "sites": []object{
 		{"name": "east", "domain": "east.example.com", "nodes": 1}, {"name": "west", "domain": "west.example.com"},
 	}}
+	all["expose"] = object{"sourceRanges": []string{"10.0.0.0/8"}}
 	maps.Copy(all, more)
 	return all
 }
@@ -51,6 +52,7 @@ func TestMisspelledAndContradictoryValuesAreRefused(t *testing.T) {
 		"clientsecret":            needed(object{"tls": object{"clientsecret": "clients"}}),
 		"replicas":                needed(object{"replicas": 5}),
 		"secret: ":                needed(twoSites(object{"secret": ""})),
+		"expose.sourceRanges: ":   twoSites(object{"expose": nil}),
 		"siteName: must be east":  twoSites(object{"siteName": "north"}),
 		"nodes: must be 1":        twoSites(object{"siteName": "east"}),
 		"give a a domain":         twoSites(object{"sites": []object{{"name": "a"}, {"name": "west"}}}),
@@ -65,10 +67,12 @@ func TestMisspelledAndContradictoryValuesAreRefused(t *testing.T) {
 }
 
 func TestEveryPodOfASiteHasAServiceAndANameInTheSitesDomain(t *testing.T) {
-	values := twoSites(object{"moreNodes": 1, "proxies": object{"count": 1}, "expose": object{"annotations": object{"private": "yes"}}})
+	expose := object{"annotations": object{"private": "yes"}, "type": "ClusterIP"}
+	values := twoSites(object{"moreNodes": 1, "proxies": object{"count": 1}, "expose": expose})
 	all := manifests(t, values)
 	for name, host := range map[string]string{"mq-site": "", "mq-1": "mq-1.", "mq-4": "mq-4.", "mq-proxy-51": "mq-proxy-51."} {
-		want := object{"private": "yes", "external-dns.alpha.kubernetes.io/hostname": host + "west.example.com"}
+		host += "west.example.com"
+		want := object{"private": "yes", "external-dns.kubernetes.io/hostname": host, "external-dns.alpha.kubernetes.io/hostname": host}
 		if got := field(all["Service/"+name], "metadata annotations"); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s has the annotations %v", name, got)
 		}

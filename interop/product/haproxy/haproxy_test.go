@@ -18,8 +18,8 @@ import (
 	amqp10 "github.com/Azure/go-amqp"
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/loopback"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }

@@ -21,7 +21,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 	"github.com/understudy-mq/understudy/interop/internal/oidc"
 )
 
@@ -60,7 +60,7 @@ func receive[T any](t *testing.T, what string, from <-chan T) (value T) {
 	t.Helper()
 	select {
 	case value = <-from:
-	case <-time.After(harness.Patience):
+	case <-time.After(harness.Timeout):
 		t.Fatalf("waiting for %s", what)
 	}
 	return value
@@ -120,7 +120,7 @@ func understudy(t *testing.T, n *harness.Node, input string, args ...string) (st
 func dialAs(address, vhost, user, password string, properties amqp.Table) (*amqp.Connection, error) {
 	return amqp.DialConfig("amqp://"+address, amqp.Config{
 		SASL: []amqp.Authentication{&amqp.PlainAuth{Username: user, Password: password}}, Vhost: vhost, Properties: properties,
-		Heartbeat: harness.Patience, Dial: amqp.DefaultDial(harness.Patience),
+		Heartbeat: harness.Timeout, Dial: amqp.DefaultDial(harness.Timeout),
 	})
 }
 
@@ -238,7 +238,7 @@ func bearer(admin, token, method, path, body string) (status int, text string) {
 	request.Header.Set("Authorization", "Bearer "+token)
 	request.Header.Set("Content-Type", "application/json")
 	request.Close = true
-	response, err := (&http.Client{Timeout: harness.Patience}).Do(request)
+	response, err := (&http.Client{Timeout: harness.Timeout}).Do(request)
 	if err != nil {
 		return 0, err.Error()
 	}

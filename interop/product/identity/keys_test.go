@@ -14,7 +14,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 	"github.com/understudy-mq/understudy/interop/internal/oidc"
 )
 
@@ -164,7 +164,7 @@ func TestSessionsResumeOnAPromotedStandbyWithTheProviderDown(t *testing.T) {
 	provider.Set(oidc.Down)
 	check(t, errors.Join(primary.Put(t.Context(), "/api/users/user0", `{"password":"secret","tags":""}`),
 		primary.Put(t.Context(), "/api/permissions/%2F/user0", `{"configure":".*","write":".*","read":".*"}`),
-		pair.StartStandby(t.Context()), pair.WaitCaughtUp(harness.Patience)))
+		pair.StartStandby(t.Context()), pair.WaitCaughtUp(harness.Timeout)))
 	awaitText(t, standby, "/api/problems", "login-backend-silent")
 	pair.Source.KillAll()
 	standby.Kill9()
@@ -198,7 +198,7 @@ func TestTheLostTailRecognisesThePublishesOfATokenUser(t *testing.T) {
 	session := amqp.Table{"x-session-id": "s", "x-session-dedup": "message-id"}
 	c := connect(t, old, "", token, session)
 	c.fill(t, "q", 0, 0)
-	check(t, pair.WaitCaughtUp(harness.Patience))
+	check(t, pair.WaitCaughtUp(harness.Timeout))
 	harness.Eventually(t, func(context.Context) error {
 		if images, _ := filepath.Glob(filepath.Join(old.Data, "images", "*", "MANIFEST*")); images == nil {
 			return errors.New("the primary has no image of its store")
@@ -212,7 +212,7 @@ func TestTheLostTailRecognisesThePublishesOfATokenUser(t *testing.T) {
 	check(t, err)
 	connect(t, next, "", token, session).fill(t, "q", 0, 1)
 	connect(t, next, "guest", "guest", session).fill(t, "q", 1, 2) // the local namesake uses the other id
-	out, err := understudy(t, next, "", "link", "lost-tail", "--data", old.Data, "--amqp-url", next.URL())
+	out, err := understudy(t, next, "", "standby", "lost-tail", "--data", old.Data, "--amqp-url", next.URL())
 	if yes, no := strings.Index(out, `"surviving":"yes"`), strings.Index(out, `"surviving":"no"`); err != nil || yes < 0 || no < yes {
 		t.Errorf("want message 0 to survive, and not message 1: %v\n%s", err, out)
 	}

@@ -13,9 +13,9 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/rabbitmq/rabbitmq-amqp-go-client/pkg/rabbitmqamqp"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 	"github.com/understudy-mq/understudy/interop/internal/oidc"
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 const tokenSeconds = 10
@@ -84,7 +84,7 @@ func refreshWith10(t *testing.T, r refresher) {
 	consumer, err := conn.NewConsumer(ctx, r.ID, nil)
 	check(t, err)
 	r.each(t, func(token string) {
-		ctx, cancel := context.WithTimeout(ctx, harness.Patience)
+		ctx, cancel := context.WithTimeout(ctx, harness.Timeout)
 		defer cancel()
 		check(t, conn.RefreshToken(ctx, token))
 		_, err := publisher.Publish(ctx, rabbitmqamqp.NewMessage(nil))
@@ -207,7 +207,7 @@ func TestFewerScopesStopDeliveriesAndAnotherOwnerIsRefused(t *testing.T) {
 		holds(t, n, "kept", 0, 3)
 	})
 	t.Run("fewer scopes over AMQP 1.0", func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+		ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 		defer cancel()
 		c, err := dial10(ctx, n, full)
 		check(t, err)

@@ -18,7 +18,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 	"github.com/understudy-mq/understudy/interop/internal/oidc"
 )
 

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var record = flag.Bool("record", false, "write the rights that RabbitMQ gives to "+recorded)

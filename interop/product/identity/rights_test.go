@@ -26,7 +26,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 	"github.com/understudy-mq/understudy/interop/internal/oidc"
 )
 
@@ -245,8 +245,15 @@ type probe struct {
 func probes() (list []probe) {
 	publish := func(name, exchange, key, userID string) {
 		list = append(list, probe{name, func(ch *amqp.Channel) error {
-			_ = ch.Publish(exchange, key, false, false, amqp.Publishing{UserId: userID})
-			return ch.Qos(0, 0, false) // this round trip returns the refusal, if there is one
+			// A request behind the publish could follow the library's answer to the refusal, which is a protocol error.
+			if err := ch.Confirm(false); err != nil {
+				return err
+			}
+			confirm, err := ch.PublishWithDeferredConfirm(exchange, key, false, false, amqp.Publishing{UserId: userID})
+			if err == nil && !confirm.Wait() {
+				return amqp.ErrClosed
+			}
+			return err
 		}})
 	}
 	for _, q := range probedQueues {

@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 	"github.com/understudy-mq/understudy/interop/internal/suite"
-	"github.com/understudy-mq/understudy/interop/programs"
 	"github.com/understudy-mq/understudy/interop/upgrade"
 )
 
@@ -22,7 +22,7 @@ const (
 	repository = "../../.."
 
 	// formerVersion is the release from whose chart a test upgrades.
-	formerVersion = "0.6.0"
+	formerVersion = "0.7.0"
 	// formerVariable has the path of that release's binary. It is set only inside the namespaces.
 	formerVariable = "UNDERSTUDY_FORMER_BINARY"
 

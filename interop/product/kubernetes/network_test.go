@@ -20,7 +20,7 @@ import (
 
 const (
 	serviceDomain      = "." + namespace + ".svc.cluster.local"
-	hostnameAnnotation = "external-dns.alpha.kubernetes.io/hostname"
+	hostnameAnnotation = "external-dns.kubernetes.io/hostname"
 )
 
 // serveDNS answers queries with the names of all load balancers, and with the internal names of a

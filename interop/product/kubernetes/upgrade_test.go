@@ -18,18 +18,20 @@ func TestAnInstallationOfTheFormerChartIsUpgradedWithItsValues(t *testing.T) {
 	c.use()
 	source, err := filepath.Abs(repository + "/interop/upgrade/testdata/" + formerVersion + ".tar.gz")
 	must(t, err)
-	w.run("tar -xzf " + source + " deploy/chart")
+	w.run("tar -xzf " + source + " deploy") // the chart links to files beside it
 
 	// Two hosts for three nodes: the former chart accepted that, so the upgrade must too.
 	w.run("kubectl cordon host-3; kubectl create configmap understudy-ca")
 	install := w.blocks(installPage, "One site for a trial")[0]
-	former := strings.NewReplacer(image, formerImage, "understudy-VERSION.tgz", "deploy/chart", "PASSWORD", "a-password")
+	former := strings.NewReplacer(image, formerImage, "understudy-VERSION.tgz", "deploy/chart", "PASSWORD", "a-password",
+		" --set peerSecret=understudy", "") // the former chart needed none
 	w.run(former.Replace(install) + rollout)
 	c.startSidecar("amqps://east.example.com:5671,amqps://west.example.com:5671", "understudy:5672",
 		"        - --tls-ca=/etc/understudy/ca/ca.crt\n", "")
 	app := c.startApplication("a-password")
 
-	w.run("helm upgrade understudy understudy-VERSION.tgz --reuse-values --set image=" + image + "\n" + rollout)
+	w.run("helm upgrade understudy understudy-VERSION.tgz --reuse-values --set settings.peer-secret-optional=true --set image=" + image +
+		"\n" + rollout)
 	app.progresses("the upgrade")
 	cli := fmt.Sprintf("UNDERSTUDY_USER=admin:a-password UNDERSTUDY_ADMIN_URL=http://%s:15672 understudy ",
 		c.services.get("understudy").Spec.ClusterIP)

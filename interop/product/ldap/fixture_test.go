@@ -16,7 +16,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 	"github.com/understudy-mq/understudy/interop/internal/slapd"
 )
 
@@ -49,7 +49,7 @@ func must(t testing.TB, err error) {
 
 func eventually(t testing.TB, condition func() error) {
 	t.Helper()
-	must(t, harness.Await(harness.Patience, func(context.Context) error { return condition() }))
+	must(t, harness.Await(harness.Timeout, func(context.Context) error { return condition() }))
 }
 
 // start starts a node with the given LDAP rules.
@@ -89,7 +89,7 @@ func noPasswordAt(t *testing.T, n *harness.Node) {
 
 func try(n *harness.Node, user, secret string) (*amqp.Connection, error) {
 	return amqp.DialConfig("amqp://"+n.AMQP+"/", amqp.Config{
-		SASL: []amqp.Authentication{&amqp.PlainAuth{Username: user, Password: secret}}, Dial: amqp.DefaultDial(harness.Patience),
+		SASL: []amqp.Authentication{&amqp.PlainAuth{Username: user, Password: secret}}, Dial: amqp.DefaultDial(harness.Timeout),
 	})
 }
 

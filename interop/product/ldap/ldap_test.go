@@ -18,7 +18,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 	"github.com/understudy-mq/understudy/interop/internal/slapd"
 )
 
@@ -83,7 +83,7 @@ func TestNestedGroupsCostNoQueriesARemovedMemberLosesAccessAndADeadServerIsSkipp
 	select {
 	case reason := <-closed:
 		expect(t, fmt.Sprint(reason), "no longer authorized")
-	case <-time.After(harness.Patience):
+	case <-time.After(harness.Timeout):
 		t.Error("a deleted user stays connected")
 	}
 }
@@ -316,7 +316,7 @@ func TestAStandbyProbesItsOwnDirectoryAndUsesItAfterAFailover(t *testing.T) {
 	ch := channel(t, session(primary))
 	_, err := ch.QueueDeclare("own", false, false, true, false, nil)
 	must(t, err)
-	must(t, p.WaitCaughtUp(harness.Patience))
+	must(t, p.WaitCaughtUp(harness.Timeout))
 	p.Source.KillAll()
 	east.Stop()
 	_, err = standby.Promote(t.Context(), "promote")

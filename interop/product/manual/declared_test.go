@@ -17,11 +17,12 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 const (
 	declaredPair = "declared#from-six-hosts-to-a-protected-pair"
+	changes      = "declared#change-the-deployment"
 	httpClients  = "declared#terraform-and-other-http-clients"
 )
 
@@ -70,10 +71,11 @@ func TestADeclaredPairKeepsAConfirmedMessageThroughTheLossOfItsPrimary(t *testin
 	}
 	d.await("understudy backup show", func(output string) bool { return strings.HasPrefix(squeeze(output), "State running") })
 	d.awaitMonitoring()
+	ch := d.connect()
+	d.rotateSecrets()
 	putQueue := d.startBalancer()
 	putQueue("orders")
 
-	ch := d.connect()
 	d.publish(ch, "before")
 	if strings.HasPrefix(d.run("understudy health active --admin-url https://10.0.1.1:15672 || true", localhost), "ok") {
 		d.exchangeSites() // a busy host has caused a failover
@@ -97,6 +99,26 @@ func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+// rotateSecrets follows the section on changes once for each step of its rotation.
+func (d *declared) rotateSecrets() {
+	steps := stepsOf(d.pages, changes)
+	described, example, old := d.run("cat mq/deployment.yaml", localhost), steps[0].block.text, d.run("cat mq/peer-secret", localhost)
+	settings, _, _ := strings.Cut(example, "rotate:")
+	for _, added := range []string{example, strings.ReplaceAll(example, ": add", ": use"), settings} {
+		d.file("mq/deployment.yaml", d.localize(described, localhost)+added)
+		write, distribute, _ := strings.Cut(steps[1].block.text, "\n")
+		d.run(write, localhost)
+		d.moveToLoopback()
+		d.run(distribute, localhost)
+		for _, step := range steps[2:] {
+			d.take(step.block)
+		}
+	}
+	if now := d.run("cat 10.0.0.1/etc/peer-secret", localhost); strings.Contains(now, strings.TrimSpace(old)) {
+		d.t.Fatal("a node still has the old secret")
 	}
 }
 
@@ -207,7 +229,7 @@ func (d *declared) connect() *amqp.Channel {
 		conn, err = amqp.Dial("amqp://admin:" + d.password + "@" + localhost + ":" + d.ports["5672"])
 		return err
 	})
-	watchdog := time.AfterFunc(2*harness.Patience, func() { _ = conn.CloseDeadline(time.Now()) })
+	watchdog := time.AfterFunc(2*harness.Timeout, func() { _ = conn.CloseDeadline(time.Now()) })
 	d.t.Cleanup(func() {
 		watchdog.Stop()
 		_ = conn.CloseDeadline(time.Now())

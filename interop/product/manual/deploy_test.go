@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // deployment follows sections of the manual on the hosts of two sites.
@@ -90,7 +90,7 @@ func (d *deployment) sectionFrom(name string, first int) {
 	}
 }
 
-var restoreSource = regexp.MustCompile(`restore .*--from \S+`)
+var restoreSource = regexp.MustCompile(`restore .*--(from|as) \S+`)
 
 // withOptions adds the flags that the pages offer in their running text. The longer delay keeps a
 // busy test host from causing a failover.
@@ -182,7 +182,7 @@ func (d *deployment) findPrimary() {
 
 // active reports whether the checklist's load balancer would send clients to a site.
 func (d *deployment) active(site string) bool {
-	client := http.Client{Timeout: harness.Patience, Transport: &http.Transport{DisableKeepAlives: true}}
+	client := http.Client{Timeout: harness.Timeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	return slices.ContainsFunc(nodesOf(site), func(host string) bool {
 		response, err := client.Get("http://" + loopbackOf(host) + ":" + d.ports["15692"] + "/health/active")
 		if err != nil {

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var rewrite = flag.Bool("rewrite", false, "update the expected output in the pages")
@@ -34,7 +34,7 @@ var elsewhere = map[string]string{
 	"sudo apt install":                              "interop/product/release installs the package",
 	"echo 'PASSWORD' | sudo":                        "interop/product/release installs the package",
 	"docker load":                                   "interop/product/release runs the image without an engine",
-	"UNDERSTUDY_VERSION=":                           "interop/product/compose starts the file's nodes without an engine",
+	`echo "UNDERSTUDY_PEER_SECRET=`:                 "interop/product/compose starts the file's nodes without an engine",
 	"kubectl create":                                "interop/product/kubernetes installs the chart",
 	"export UNDERSTUDY_ADMIN_URL=https://east":      "interop/product/kubernetes installs the chart",
 	"docker run -d --name jaeger":                   "interop/faults/tracing builds Jaeger",
@@ -43,7 +43,7 @@ var elsewhere = map[string]string{
 	"understudy migrate":                            "interop/rabbitmq/migration migrates from RabbitMQ",
 	"understudy parameters set federation-upstream": "cmd/internal/node federates two brokers",
 
-	"understudy standby mode sync --on-loss 'degrade(30s)' --sites": "interop/faults/witness runs three sites",
+	"understudy standby mode --sites": "interop/faults/witness runs three sites",
 }
 
 // before lists commands that prepare the state that a code block of the manual needs, by a prefix
@@ -192,7 +192,7 @@ func compare(t testing.TB, b *block, run func(suffix string) string) {
 	}
 	var output string
 	if query.MatchString(b.text) {
-		timeout := harness.Patience
+		timeout := harness.Timeout
 		if *rewrite {
 			timeout = 15 * time.Second // long enough for the state to settle
 		}

@@ -2,6 +2,7 @@ package manual
 
 import (
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -20,8 +21,14 @@ var basicProcedures = []procedure{
 	{name: "drill", sections: []string{"standby#synchronous-replication", "standby#drills"}},
 	{name: "switch over", sections: []string{"standby#switchover", "standby#failback"}},
 	{
-		name:     "fail over",
-		given:    func(d *deployment) { d.crash(nodesOf(d.primary)...) },
+		name: "fail over",
+		given: func(d *deployment) {
+			d.pointAt(d.standby + "1")
+			d.await("understudy standby status", func(output string) bool {
+				return strings.HasPrefix(output, "ready") && !strings.Contains(output, "needs --force")
+			})
+			d.crash(nodesOf(d.primary)...)
+		},
 		sections: []string{"standby#failover"},
 		then:     (*deployment).checkMessages,
 	},
@@ -35,7 +42,8 @@ func TestAProcedureFollowsEveryBlockForSeveralHosts(t *testing.T) {
 		t.Fatal(err)
 	}
 	basic := blocksOf(t, all, basicProcedures)
-	full := blocksOf(t, all, append([]procedure{fullDeployment, {sections: []string{declaredPair, httpClients}}}, fullProcedures...))
+	declared := procedure{sections: []string{declaredPair, changes, httpClients}}
+	full := blocksOf(t, all, append([]procedure{fullDeployment, declared}, fullProcedures...))
 	for name, p := range all {
 		for _, b := range p.blocks {
 			switch {

@@ -38,7 +38,10 @@ func hasKey(file, key string) bool { return strings.Contains("\n"+file, "\n"+key
 // withDefaultPorts adds the listeners that a file leaves at their defaults, so that the test can
 // replace their ports with its own.
 func withDefaultPorts(file string) string {
-	defaults := "amqp: :5672\nadmin: :15672\n"
+	defaults := "admin: :15672\n"
+	if !hasKey(file, "amqps") {
+		defaults += "amqp: :5672\n"
+	}
 	if hasKey(file, "link-tls-cert") {
 		defaults += "link: :7500\n"
 	}

@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/loopback"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // ports are the ports that the manual names. Each shell substitutes its own.
@@ -44,7 +44,7 @@ type shell struct {
 }
 
 // blockTimeout is the time after which a code block counts as hanging.
-const blockTimeout = 2 * harness.Patience
+const blockTimeout = 2 * harness.Timeout
 
 func newShell(t testing.TB) *shell {
 	s := &shell{t: t, dir: t.TempDir(), ports: map[string]string{}}
@@ -189,7 +189,7 @@ func (s *shell) send(lines string) {
 // awaitReady waits until the node with the given plain HTTP address is ready.
 func (s *shell) awaitReady(address string) {
 	s.t.Helper()
-	err := harness.Await(harness.Patience, func(ctx context.Context) error {
+	err := harness.Await(harness.Timeout, func(ctx context.Context) error {
 		r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/health/ready", http.NoBody)
 		if err != nil {
 			return err

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 // tutorialPage has complete programs, which the reader saves as files before running its commands.

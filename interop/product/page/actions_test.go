@@ -10,7 +10,7 @@ import (
 	"github.com/chromedp/chromedp"
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // TestEveryActionHasItsEffect uses the forms, and verifies each result through the API or a client.
@@ -168,7 +168,7 @@ func (o *operator) topology() {
 	o.gone("/api/" + exchangePath)
 	o.visit(queuePath)
 	o.press("", "Delete")
-	o.shows("with 2 messages")
+	o.shows("with all its messages (2 at present)")
 	o.submit()
 	o.gone("/api/" + queuePath)
 }

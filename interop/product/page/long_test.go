@@ -17,7 +17,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func TestEveryPageIsAccessibleInEveryAppearance(t *testing.T) {
@@ -125,7 +125,7 @@ func TestRowsHoldStillUnderThePointer(t *testing.T) {
 func TestAStandbyShowsThePossibleLossOfAFailover(t *testing.T) {
 	pair := harness.StartPair(t, harness.PairOptions{})
 	play(t, pair.Source.Node(1))
-	if err := pair.WaitCaughtUp(harness.Patience); err != nil {
+	if err := pair.WaitCaughtUp(harness.Timeout); err != nil {
 		t.Fatal(err)
 	}
 	b := open(t, "http://"+pair.Standby.Node(1).Admin+"/#/cluster")
@@ -186,6 +186,7 @@ func TestDeadLettersGoBackWhereTheyDiedThoughTheNodeIsKilled(t *testing.T) {
 	b.logIn("guest", "guest")
 	b.shows("Send all back", "334", "333")
 	b.follow("Send all back")
+	b.shows("This returns 1,000 dead letters")
 	b.confirm()
 	cluster.Node(1).Kill9()
 	b.await("the end", func() bool { return strings.Contains(b.text(), "moved") && !strings.Contains(b.text(), "so far") })
@@ -216,7 +217,7 @@ func TestDeadLettersGoBackWhereTheyDiedThoughTheNodeIsKilled(t *testing.T) {
 func TestASwitchoverFromTheUILosesNothing(t *testing.T) {
 	pair := harness.StartPair(t, harness.PairOptions{})
 	play(t, pair.Source.Node(1))
-	if err := pair.WaitCaughtUp(harness.Patience); err != nil {
+	if err := pair.WaitCaughtUp(harness.Timeout); err != nil {
 		t.Fatal(err)
 	}
 	b := open(t, "http://"+pair.Standby.Node(1).Admin+"/#/cluster")
@@ -328,7 +329,7 @@ func TestTheFullestOfAHundredThousandQueuesShowFirst(t *testing.T) {
 	}
 	s := play(t, node)
 	s.publish(s.connect("publisher", nil), harness.QueueName(77_777), 500)
-	b := open(t, "http://"+node.Admin+"/#/access")
+	b := open(t, "http://"+node.Admin+"/#/users")
 	b.logIn("guest", "guest")
 	b.shows("Add user")
 	begin := time.Now()

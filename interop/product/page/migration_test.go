@@ -3,7 +3,7 @@ package page
 import (
 	"fmt"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // migration shows a migration from a second node, which stands in for RabbitMQ.
@@ -18,7 +18,7 @@ func (o *operator) migration() {
 	old.publish(ch, nasty, 12)
 	o.scene.put("/api/vhosts/moving", "")
 	o.scene.put("/api/migrations/moving",
-		fmt.Sprintf(`{"mode":"move","from":"%s%%2F","from_admin":"http://%s"}`, old.node.URL(), old.node.Admin))
+		fmt.Sprintf(`{"mode":"move","accept_not_carried":".*","from":"%s%%2F","from_admin":"http://%s"}`, old.node.URL(), old.node.Admin))
 	o.shows("Forwarding to and from", nasty, "12 ready", "Remaining at RabbitMQ", "old-worker")
 	o.check("migration", o.appearances)
 	o.scene.put("/api/migrations/moving", `{"mode":"stop"}`)

@@ -13,8 +13,8 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 var pictures = flag.String("pictures", "", "a directory for a screenshot of each page and dialog")
@@ -123,7 +123,7 @@ func run(t testing.TB, commands string) {
 }
 
 // places lists all pages, each with a text that it must show. The user guest is reported as a
-// problem, because other users exist. The paths below access/ are those of version 0.2.0.
+// problem, because other users exist.
 var places = []struct{ name, place, text string }{
 	{"overview", "", "understudy users delete guest"},
 	{"queues", "queues", "no consumers"},
@@ -140,15 +140,15 @@ var places = []struct{ name, place, text string }{
 	{"session", "sessions/%2F/" + escape(nasty) + "?user=" + escape(nasty), "after its connection is lost"},
 	{"shovels", "shovels", nasty},
 	{"federation", "federation", nasty},
-	{"policies", "access/policies", nasty},
+	{"policies", "policies", nasty},
 	{"operator-policies", "operator-policies", nasty},
-	{"limits", "access/limits", nasty},
-	{"users", "access", nasty},
-	{"permissions", "access/permissions", "Revoke"},
+	{"limits", "limits", nasty},
+	{"users", "users", nasty},
+	{"permissions", "permissions", "Revoke"},
 	{"topic-permissions", "topic-permissions", nasty},
-	{"vhosts", "access/vhosts", "elsewhere"},
-	{"definitions", "access/definitions", "no messages"},
-	{"audit", "access/audit?all=yes", "permission set"},
+	{"vhosts", "vhosts", "elsewhere"},
+	{"definitions", "definitions", "no messages"},
+	{"audit", "audit?all=yes", "permission set"},
 	{"cluster", "cluster", "(this node)"},
 	{"node", "cluster/1", "It has the last 1 d"},
 	{"problems", "problems", "understudy users delete guest"},

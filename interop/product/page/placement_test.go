@@ -8,7 +8,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // section returns the text of a section, with single spaces.
@@ -30,7 +30,7 @@ func TestTheUIShowsZonesReplicasMovesAndClasses(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Spare: 1, Zones: []string{"a", "b", "c"}, Args: []string{"--groups", "1"}})
 	call := func(method, path, body string) {
 		t.Helper()
-		err := harness.Await(harness.Patience, func(ctx context.Context) error {
+		err := harness.Await(harness.Timeout, func(ctx context.Context) error {
 			_, err := c.Node(1).Do(ctx, method, path, strings.NewReader(body))
 			return err
 		})

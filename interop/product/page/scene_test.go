@@ -9,7 +9,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // nasty is a name that runs a script if a page treats it as markup.
@@ -74,9 +74,16 @@ func escape(name string) string { // escapes every special character, as a brows
 
 func (s *scene) put(path, body string) {
 	s.t.Helper()
-	if _, err := s.node.Do(context.Background(), "PUT", path, strings.NewReader(body)); err != nil {
+	s.call("PUT", path, body)
+}
+
+func (s *scene) call(method, path, body string) string {
+	s.t.Helper()
+	answer, err := s.node.Do(context.Background(), method, path, strings.NewReader(body))
+	if err != nil {
 		s.t.Fatal(err)
 	}
+	return string(answer)
 }
 
 // connect opens a channel of a client that names itself; it ends with the test.

@@ -13,7 +13,7 @@ import (
 	"github.com/chromedp/chromedp"
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var screenshot = flag.String("screenshot", "", "write the manual's screenshot to this file, after four minutes of traffic")

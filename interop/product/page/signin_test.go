@@ -23,7 +23,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 	"github.com/understudy-mq/understudy/interop/internal/oidc"
 )
 
@@ -85,7 +85,7 @@ func (b *balancer) noSecretIn(place string, text []byte) {
 func (b *balancer) setRules(rules string) {
 	b.t.Helper()
 	label := regexp.MustCompile(`"label":"[^"]*"`).FindString(rules)
-	err := harness.Await(harness.Patience, func(ctx context.Context) error {
+	err := harness.Await(harness.Timeout, func(ctx context.Context) error {
 		if err := b.Running()[0].Put(ctx, "/api/global-parameters/oauth2", `{"value":`+rules+`}`); err != nil {
 			return err
 		}
@@ -171,7 +171,7 @@ func (v *visitor) expect(status int, method, path, body, part string) (text stri
 	if method == "GET" {
 		calls = len(v.Members())
 	}
-	err := harness.Await(harness.Patience, func(context.Context) error {
+	err := harness.Await(harness.Timeout, func(context.Context) error {
 		for range calls {
 			got := 0
 			if got, text = v.call(method, path, body); got != status || !strings.Contains(text, part) {
@@ -250,7 +250,7 @@ func TestSingleSignOnBehindABalancer(t *testing.T) {
 
 	// A node that has restarted gets the login from the others, and a logout reaches all.
 	b.Node(1).Kill9()
-	if err := b.Node(1).Start(); err != nil || b.WaitReady(harness.Patience) != nil {
+	if err := b.Node(1).Start(); err != nil || b.WaitReady(harness.Timeout) != nil {
 		t.Fatalf("the node has not restarted: %v", err)
 	}
 	alice.expect(200, "GET", "whoami", "", "alice")

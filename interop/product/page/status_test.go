@@ -6,13 +6,14 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
 
 	"github.com/chromedp/chromedp"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // green returns the text of the elements that are drawn in the colour of "good": those that match a
@@ -99,7 +100,7 @@ func TestTheUIIsNotGreenWithoutQuorumOrWithoutItsNode(t *testing.T) {
 
 func TestAStandbyIsNotGreenWhenItsPrimaryIsDead(t *testing.T) {
 	t.Parallel()
-	pair := harness.StartPair(t, harness.PairOptions{})
+	pair := harness.StartPair(t, harness.PairOptions{SourceArgs: []string{"--site-name", "west"}})
 	b := open(t, "http://"+pair.Source.Node(1).Admin)
 	b.logIn("guest", "guest")
 	b.shows("Replication lag", "replicating")
@@ -134,4 +135,10 @@ func TestAStandbyIsNotGreenWhenItsPrimaryIsDead(t *testing.T) {
 	b.confirm()
 	b.shows("Last failover", "Messages may be missing")
 	b.await("the new role", func() bool { return b.role() == "Primary" })
+	b.shows("west (former primary)")
+	b.visit("")
+	b.shows("This cluster became the primary by")
+	if utc := regexp.MustCompile(`\dT\d.*Z`).FindString(b.text()); utc != "" {
+		t.Errorf("the overview has a raw time: %s", utc)
+	}
 }

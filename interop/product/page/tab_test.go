@@ -18,15 +18,15 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"github.com/understudy-mq/understudy/interop/harness"
 	"github.com/understudy-mq/understudy/interop/internal/browser"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 // timeout limits each wait for the page. It is generous, because the host may be busy with other
 // work.
-const timeout = harness.Patience
+const timeout = harness.Timeout
 
 // tab is a page in a browser of its own.
 type tab struct {

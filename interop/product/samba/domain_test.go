@@ -17,7 +17,7 @@ import (
 
 	goldap "github.com/go-ldap/ldap/v3"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 const (
@@ -99,12 +99,12 @@ func (d *domain) connect(t *testing.T) {
 	must(t, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(pem)
-	must(t, harness.Await(harness.Patience, func(context.Context) (err error) {
+	must(t, harness.Await(harness.Timeout, func(context.Context) (err error) {
 		d.admin, err = goldap.DialURL("ldaps://127.0.0.1", goldap.DialWithTLSConfig(&tls.Config{RootCAs: roots}))
 		return err
 	}))
 	t.Cleanup(func() { _ = d.admin.Close() })
-	d.admin.SetTimeout(harness.Patience)
+	d.admin.SetTimeout(harness.Timeout)
 	must(t, d.admin.Bind("Administrator@example.test", password))
 }
 

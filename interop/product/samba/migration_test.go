@@ -17,7 +17,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	goldap "github.com/go-ldap/ldap/v3"
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 const (
@@ -142,7 +142,7 @@ func testEndedAccounts(t *testing.T, d *domain, n node) {
 			if !strings.Contains(fmt.Sprint(reason), "no longer authorized") {
 				t.Errorf("the %s account was closed with %v", user, reason)
 			}
-		case <-time.After(harness.Patience):
+		case <-time.After(harness.Timeout):
 			t.Errorf("the %s account stays connected", user)
 		}
 		n.expect(t, user, password, refused, change[2])

@@ -16,7 +16,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 const prefetch = 200
@@ -198,7 +198,8 @@ func TestApplicationsAtWorkMoveInOneAtATimeThoughFollowIsKilled(t *testing.T) {
 	}
 	ours.call(t, "POST", "/api/definitions", rabbit.call(t, "GET", "/api/definitions", ""))
 	follow := func() *exec.Cmd {
-		cmd := exec.CommandContext(t.Context(), harness.Binary(t), "migrate", "follow", "--from", rabbit.url, "--from-admin", rabbit.admin,
+		cmd := exec.CommandContext(t.Context(), harness.Binary(t), "migrate", "follow", "--accept-not-carried=.*",
+			"--from", rabbit.url, "--from-admin", rabbit.admin,
 			"--to", ours.url, "--admin-url", ours.admin, "--prefetch", fmt.Sprint(prefetch))
 		must(t, cmd.Start())
 		t.Cleanup(func() { _ = cmd.Wait() })

@@ -8,7 +8,7 @@ import (
 	"os/exec"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 const (
@@ -109,7 +109,7 @@ func promote(s *scenario, x *side) {
 // restoreTwice restores our cluster twice from one backup, with other messages in each history.
 func restoreTwice(s *scenario, x *side) {
 	run := func(args ...string) {
-		ctx, cancel := context.WithTimeout(s.t.Context(), harness.Patience)
+		ctx, cancel := context.WithTimeout(s.t.Context(), harness.Timeout)
 		defer cancel()
 		if out, err := exec.CommandContext(ctx, harness.Binary(s.t), args...).CombinedOutput(); err != nil {
 			s.t.Fatalf("%v: %v\n%s", args, err, out)
@@ -124,6 +124,7 @@ func restoreTwice(s *scenario, x *side) {
 		run("restore", "--from", backup, "--data", x.active.Data, "--peer", x.active.Peer)
 		must(s.t, x.active.Start())
 		must(s.t, x.active.WaitReady(s.t.Context()))
+		x.call(s.t, true, "POST", "/api/go-live", "")
 		s.publish(nil)
 		s.drain()
 	}

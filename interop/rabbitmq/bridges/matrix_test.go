@@ -18,7 +18,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var seed = flag.Uint64("seed", 1, "seed for the moments at which the matrix injects its faults")
@@ -293,7 +293,7 @@ func (s *scenario) drain() {
 		channels[ours] = b.channel(s.t)
 		defer channels[ours].Close() //nolint:errcheck // nothing is unacknowledged
 	}
-	err := harness.Await(harness.Patience, func(context.Context) error {
+	err := harness.Await(harness.Timeout, func(context.Context) error {
 		var lost []string
 		for _, c := range s.cells {
 			if len(s.missing(c)) > 0 {

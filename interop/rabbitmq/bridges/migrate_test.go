@@ -12,7 +12,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func TestARabbitMQWithThreeVhostsIsEmptyWhenFinishSucceeds(t *testing.T) {
@@ -29,7 +29,7 @@ func TestARabbitMQWithThreeVhostsIsEmptyWhenFinishSucceeds(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	var output strings.Builder
-	finish := exec.CommandContext(ctx, harness.Binary(t), "migrate", "follow",
+	finish := exec.CommandContext(ctx, harness.Binary(t), "migrate", "follow", "--accept-not-carried=.*",
 		"--finish", "--from", rabbit.url, "--from-admin", rabbit.admin,
 		"--to", ours.url, "--admin-url", ours.admin)
 	finish.Stdout, finish.Stderr = &output, &output

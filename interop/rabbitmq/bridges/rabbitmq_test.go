@@ -15,7 +15,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 const messages = 5000
@@ -225,7 +225,7 @@ func follows(t *testing.T, rabbit, ours broker) {
 	})
 	ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer stop()
-	said, err := exec.CommandContext(ctx, harness.Binary(t), "migrate", "follow",
+	said, err := exec.CommandContext(ctx, harness.Binary(t), "migrate", "follow", "--accept-not-carried=.*",
 		"--finish", "--from", rabbit.url, "--from-admin", rabbit.admin,
 		"--to", ours.url, "--admin-url", ours.admin).CombinedOutput()
 	if err != nil || !strings.Contains(string(said), fmt.Sprint(messages, " messages moved. RabbitMQ is empty")) {

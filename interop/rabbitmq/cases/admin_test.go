@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
 // otherAdmin names an environment variable with the URL of the HTTP API of another broker to test,
@@ -43,7 +43,7 @@ func ask(t *testing.T, method, path, body string) (status int, answer string) {
 	must(t, err)
 	req.SetBasicAuth("guest", "guest")
 	req.Header.Set("Content-Type", "application/json")
-	client := http.Client{Timeout: harness.Patience}
+	client := http.Client{Timeout: harness.Timeout}
 	resp, err := client.Do(req)
 	must(t, err)
 	defer func() { _ = resp.Body.Close() }()

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
 // This test always starts its own node, even if the others run against RabbitMQ, whose disk alarm
@@ -44,7 +44,7 @@ func TestDeclareOnAFullDiskIsRefusedAndDoesNotHappenLater(t *testing.T) {
 	if _, err := dial(); err == nil || !strings.Contains(err.Error(), "disk is full") {
 		t.Errorf("another connection: %v", err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
 	if n.Ready(ctx) {
 		t.Error("the node says that it serves clients")
@@ -72,7 +72,7 @@ func (c *client) publishUntilRefused(queue string) (published, confirmed uint64,
 	c.t.Helper()
 	large := strings.Repeat("b", 1<<20)
 	lastConfirm := time.Now()
-	for time.Since(lastConfirm) < harness.Patience {
+	for time.Since(lastConfirm) < harness.Timeout {
 		if confirmed == published {
 			c.publish("", queue, large)
 			published++
@@ -95,10 +95,10 @@ func (c *client) publishUntilRefused(queue string) (published, confirmed uint64,
 // nextWithin returns the next event, or nil if none arrives before the timeout.
 func (c *client) nextWithin(timeout time.Duration) *event {
 	c.t.Helper()
-	usual := c.Patience
-	c.Patience = timeout
+	usual := c.Timeout
+	c.Timeout = timeout
 	e, err := c.Next()
-	c.Patience = usual
+	c.Timeout = usual
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return nil
 	}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // This file tests statements from RabbitMQ's documentation. interop/README.md lists the pages.

@@ -7,7 +7,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // A node that is killed applies the end of its log again when it starts.
@@ -34,7 +34,7 @@ func TestACrashRepeatsNoEventAndNoTrace(t *testing.T) {
 					t.Fatalf("%s the crash: got %s, redelivered %t: %v", queue, d.RoutingKey, d.Redelivered, d.Headers)
 				}
 				must(t, d.Ack(false))
-			case <-time.After(harness.Patience):
+			case <-time.After(harness.Timeout):
 				t.Fatalf("%s the crash: a report is missing", queue)
 			}
 		}

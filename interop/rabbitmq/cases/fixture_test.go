@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 	"github.com/understudy-mq/understudy/interop/internal/suite"
-	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
 type (

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
 func TestEmptyBodyHasNoBodyFrame(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
 func TestEveryExchangeOnTheWayLooksAtAllKeys(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
 // Each case prepares some state and returns a check. The node is killed and restarted once, between
@@ -48,7 +48,7 @@ func restart(t *testing.T) {
 	n.Kill9()
 	<-time.After(expiryDown)
 	must(t, n.Start())
-	ctx, cancel := context.WithTimeout(context.Background(), harness.Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), harness.Timeout)
 	defer cancel()
 	must(t, n.WaitReady(ctx))
 }

@@ -15,8 +15,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/understudy-mq/understudy/interop/harness"
 	"github.com/understudy-mq/understudy/interop/internal/conda"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var (

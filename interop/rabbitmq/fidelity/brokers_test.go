@@ -14,8 +14,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/loopback"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -157,7 +157,7 @@ func (c channel) length(queue string) int {
 
 func (c channel) awaitLength(queue string, want int) {
 	c.t.Helper()
-	must(c.t, harness.Await(2*harness.Patience, func(context.Context) error {
+	must(c.t, harness.Await(2*harness.Timeout, func(context.Context) error {
 		if n := c.length(queue); n != want {
 			return fmt.Errorf("queue %s has %d messages, want %d", queue, n, want)
 		}
@@ -175,7 +175,7 @@ func (c channel) take(queue string, n int) (list []amqp.Delivery) {
 		select {
 		case d := <-in:
 			list = append(list, d)
-		case <-time.After(harness.Patience):
+		case <-time.After(harness.Timeout):
 			c.t.Fatalf("queue %s has delivered %d of %d messages", queue, len(list), n)
 		}
 	}

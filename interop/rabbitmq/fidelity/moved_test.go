@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // A mover moves the orders of a site, and returns the site that has them afterwards.
@@ -129,7 +129,7 @@ func shovelledAfterRestore(t *testing.T, s site) site {
 func tryLostTail(t *testing.T) {
 	p := harness.StartPair(t, harness.PairOptions{})
 	cut := func() {
-		must(t, p.WaitCaughtUp(harness.Patience))
+		must(t, p.WaitCaughtUp(harness.Timeout))
 		p.CutLinks()
 	}
 	try(t, site{node: p.Source.Node(1)}, allowances{newLifetime: true, noLetters: true}, cut, func(t *testing.T, old site) site {
@@ -144,7 +144,7 @@ func tryLostTail(t *testing.T) {
 
 func migrated(t *testing.T, from, to site) site {
 	to.declareOrders(t)
-	follow := command(t, "migrate", "follow", "--finish",
+	follow := command(t, "migrate", "follow", "--accept-not-carried=.*", "--finish",
 		"--from", from.uri("guest"), "--from-admin", from.admin(), "--to", to.uri("guest"), "--admin-url", to.admin())
 	follow.Stdout = t.Output()
 	follow.Stderr = follow.Stdout

@@ -11,7 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // This file has the experiments of the claims. A confirmed publish serves as a barrier: the queue has then
@@ -51,7 +51,7 @@ func deliveries(c channel, s site, giveBack func(amqp.Delivery) error) int {
 			must(c.t, giveBack(d))
 		case <-dead:
 			return n
-		case <-time.After(harness.Patience):
+		case <-time.After(harness.Timeout):
 			c.t.Fatal("the message has vanished")
 		}
 	}
@@ -81,7 +81,7 @@ func acceptsLargePacket(c channel, s site) any {
 	conn, err := net.Dial("tcp", s.node.MQTT)
 	must(c.t, err)
 	defer conn.Close()
-	must(c.t, conn.SetDeadline(time.Now().Add(4*harness.Patience)))
+	must(c.t, conn.SetDeadline(time.Now().Add(4*harness.Timeout)))
 	answered := func(kind byte, body []byte) bool {
 		_, _ = conn.Write(append(binary.AppendUvarint([]byte{kind}, uint64(len(body))), body...)) // if this fails, so does the read
 		_, err := io.ReadFull(conn, make([]byte, 4))

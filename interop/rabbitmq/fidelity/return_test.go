@@ -16,7 +16,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func TestTheWayBack(t *testing.T) {
@@ -176,7 +176,7 @@ func tryDelayed(t *testing.T, rabbit site) {
 			checkDelayed(t, d)
 		case d := <-in:
 			checkDelayed(t, d)
-		case <-time.After(delay + harness.Patience):
+		case <-time.After(delay + harness.Timeout):
 			t.Fatalf("%d of %d messages have arrived", i, n+1)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // subscriptionDelay is the time that the manual allows a new subscription.
@@ -49,7 +49,7 @@ func receive(in <-chan amqp.Delivery) (amqp.Delivery, error) {
 			return d, errors.New("the broker has ended the consumer")
 		}
 		return d, nil
-	case <-time.After(harness.Patience):
+	case <-time.After(harness.Timeout):
 		return amqp.Delivery{}, errors.New("no message arrives")
 	}
 }
@@ -174,7 +174,7 @@ func (s *shop) checkBroadcasts(in <-chan amqp.Delivery, since time.Time) error {
 	published := s.broadcasts
 	s.mu.Unlock()
 	heard := map[string]bool{}
-	deadline := time.Now().Add(harness.Patience)
+	deadline := time.Now().Add(harness.Timeout)
 	for n := len(published) - 1; n >= 0 && published[n].After(since); n-- {
 		age := published[n].Sub(since)
 		for !heard[strconv.Itoa(n)] && age > subscriptionDelay {

@@ -12,7 +12,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // subscribe consumes from a durable auto-delete queue, and returns the connection too.
@@ -96,7 +96,7 @@ func (p *pair) expectAll(in <-chan amqp.Delivery, missing map[string]bool) {
 func (p *pair) becomeLastConsumer() <-chan amqp.Delivery {
 	former, _ := p.subscribe(p.there)
 	_, in := p.subscribe(p.here)
-	p.migrate("start", "--allow-auto-delete")
+	p.migrate("start")
 	p.awaitConsumers(2)
 	p.must(connected(p.there, func(ch *amqp.Channel) error {
 		for range 2 { // one for each subscriber
@@ -113,7 +113,7 @@ func (b brokers) autoDeleteQueueOutlastsAModeChange(t *testing.T) {
 	in := p.becomeLastConsumer()
 	p.expectAll(in, p.publishDuring(func() {
 		p.migrate("stop")
-		p.migrate("start", "--allow-auto-delete")
+		p.migrate("start")
 	}))
 	p.migrate("stop")
 }
@@ -186,7 +186,7 @@ func (b brokers) autoDeleteExchangeOutlastsAStop(t *testing.T) {
 	}
 	subscribed(p.here, func(*amqp.Channel) {
 		subscribed(p.there, func(ch *amqp.Channel) {
-			p.migrate("start", "--allow-auto-delete")
+			p.migrate("start")
 			harness.Eventually(t, func(context.Context) error {
 				if q, err := ch.QueueDeclarePassive(name, true, true, false, false, nil); q.Consumers != 2 {
 					return errors.Join(errors.New("the migration is no consumer"), err)

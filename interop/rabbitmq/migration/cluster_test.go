@@ -20,8 +20,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/internal/loopback"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // balancer returns an address whose connections go to the first of some others that accepts them.
@@ -112,7 +112,7 @@ func (j *jobs) run(ctx context.Context, p *pair, queue string, from, to *amqp.Ch
 // await waits until so many messages are confirmed and received.
 func (j *jobs) await(t *testing.T, n int64) {
 	t.Helper()
-	if err := harness.Await(3*harness.Patience, func(context.Context) error {
+	if err := harness.Await(3*harness.Timeout, func(context.Context) error {
 		for i := range n {
 			if _, ok := j.received.Load(strconv.FormatInt(i, 10)); !ok {
 				return fmt.Errorf("message %d of %d is missing", i, n)

@@ -11,7 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -72,6 +72,9 @@ func (p *pair) must(err error) {
 // migrate runs a subcommand of `understudy migrate` for the vhost.
 func (p *pair) migrate(verb string, flags ...string) string {
 	p.t.Helper()
+	if verb == "start" {
+		flags = append(flags, "--accept-not-carried=.*")
+	}
 	if verb == "try" || verb == "start" {
 		flags = append(flags, "--from", p.rabbit.URL, "--from-admin", p.rabbit.Admin)
 	}
@@ -159,7 +162,7 @@ func (p *pair) fill(uri, key string, n int) {
 func (p *pair) awaitLength(uri, queue string, accept func(int) bool) int {
 	p.t.Helper()
 	var q amqp.Queue
-	p.must(harness.Await(5*harness.Patience, func(context.Context) error {
+	p.must(harness.Await(5*harness.Timeout, func(context.Context) error {
 		return connected(uri, func(ch *amqp.Channel) (err error) {
 			if q, err = ch.QueueDeclarePassive(queue, true, false, false, false, nil); err == nil && !accept(q.Messages) {
 				return fmt.Errorf("queue %s at %s has %d messages", queue, uri, q.Messages)

@@ -15,7 +15,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // This file has the applications of a random system, which runs in one vhost.
@@ -204,7 +204,7 @@ func (s *system) awaitBindings(except map[string]bool) error {
 			want[fmt.Sprint(s.queue(r), l)] = !except[r.name]
 		}
 	}
-	return harness.Await(harness.Patience, func(ctx context.Context) error {
+	return harness.Await(harness.Timeout, func(ctx context.Context) error {
 		for _, admin := range s.admins {
 			var rows []struct {
 				Source, Destination string

@@ -21,7 +21,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // This file runs random systems twice: on RabbitMQ alone, and during a migration.
@@ -150,7 +150,16 @@ func (c *comparison) change() (err error) {
 		}
 	}
 	settle := func(s *system) error { return s.awaitBindings(c.named) }
-	return cmp.Or(err, c.each(settle), c.deploy(2), c.each(settle))
+	if err != nil {
+		return err
+	}
+	if err := c.each(settle); err != nil {
+		return err
+	}
+	if err := c.deploy(2); err != nil {
+		return err
+	}
+	return c.each(settle)
 }
 
 // traffic publishes and calls at random brokers, and compares the results.
@@ -160,7 +169,10 @@ func (c *comparison) traffic() (err error) {
 		c.messages += 2 * len(links)
 		err = errors.Join(err, c.each(func(s *system) error { return errors.Join(s.send(broker, links, first), s.call(broker)) }))
 	}
-	return cmp.Or(err, harness.Await(harness.Patience, c.compare))
+	if err != nil {
+		return err
+	}
+	return harness.Await(harness.Timeout, c.compare)
 }
 
 // send publishes a job and one that is retried to each link.
@@ -291,7 +303,8 @@ func (b brokers) compareBatch(t *testing.T, first uint64, statistics bool) {
 		c.applyRemedies(report)
 		c.noteNamed(report, statistics)
 	}
-	command("start", "--vhosts", strings.Join(vhosts, ","), "--from", b.rabbit.URL, "--from-admin", b.rabbit.Admin)
+	command("start", "--accept-not-carried=.*", "--vhosts", strings.Join(vhosts, ","),
+		"--from", b.rabbit.URL, "--from-admin", b.rabbit.Admin)
 	for round := 0; round < 3 && !t.Failed(); round++ {
 		together((*comparison).change)
 		report := b.check(t) // a restricted user's new queue is a new blocker

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // BenchmarkForwarding brings a backlog from RabbitMQ to a consumer at Understudy, in turn by RabbitMQ's

@@ -20,8 +20,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -156,7 +156,7 @@ func (s *statefulSet) exec(ctx context.Context, ordinal int, command string) err
 
 func (s *statefulSet) mustExec(ordinal int, command string) {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), harness.Timeout)
 	defer cancel()
 	must(s.t, s.exec(ctx, ordinal, command))
 }
@@ -243,7 +243,7 @@ func (s *statefulSet) remove(ordinal int) {
 	s.mustExec(ordinal, preStopHook)
 	process := s.pods[ordinal].process
 	must(s.t, process.Process.Signal(syscall.SIGTERM))
-	late := time.AfterFunc(harness.Patience, func() { _ = process.Process.Kill() })
+	late := time.AfterFunc(harness.Timeout, func() { _ = process.Process.Kill() })
 	defer late.Stop()
 	must(s.t, process.Wait())
 	delete(s.pods, ordinal)

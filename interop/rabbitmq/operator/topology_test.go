@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // RabbitMQ gets the same requests, which shows that the expected replies are right.
@@ -52,7 +52,7 @@ func send(t *testing.T, method, url, body, name, secret string) (status, reply s
 	must(t, err)
 	r.SetBasicAuth(name, secret)
 	r.Header.Set("Content-Type", "application/json")
-	response, err := (&http.Client{Timeout: harness.Patience}).Do(r)
+	response, err := (&http.Client{Timeout: harness.Timeout}).Do(r)
 	must(t, err)
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // notThere lists the tests that RabbitMQ 4.2.5 cannot pass, each with the reason.

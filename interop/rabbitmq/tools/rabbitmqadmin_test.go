@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 // commands lists commands of rabbitmqadmin, each with a text that its output must contain.
@@ -81,7 +81,7 @@ var reading = regexp.MustCompile(`(^|-.* )(list|show|export) `)
 // because RabbitMQ's listings lag by seconds.
 func untilItPrints(want string, again bool, run func() string) string {
 	var out string
-	_ = harness.Await(harness.Patience, func(context.Context) error { // the caller checks the output
+	_ = harness.Await(harness.Timeout, func(context.Context) error { // the caller checks the output
 		if out = run(); again && !strings.Contains(out, want) {
 			return errors.New("the output differs")
 		}

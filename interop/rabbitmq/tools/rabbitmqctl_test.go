@@ -12,7 +12,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 var recordCtl = flag.Bool("record-ctl", false, "replace the recorded transcript of RabbitMQ's command-line tools")

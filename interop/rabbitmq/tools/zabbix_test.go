@@ -14,8 +14,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/interop/harness"
-	"github.com/understudy-mq/understudy/interop/programs"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
+	"github.com/understudy-mq/understudy/interop/internal/programs"
 )
 
 // templates are Zabbix's RabbitMQ templates that use the HTTP API.
@@ -191,7 +191,7 @@ func TestZabbixTemplatesFindTheirItems(t *testing.T) {
 			}
 			err := look()
 			if err != nil && !x.optional { // RabbitMQ's listings are late
-				err = harness.Await(harness.Patience, func(context.Context) error { return look() })
+				err = harness.Await(harness.Timeout, func(context.Context) error { return look() })
 			}
 			switch {
 			case err == nil:

@@ -13,8 +13,8 @@ import (
 )
 
 // Protocol is the HTTP upgrade that turns a read into a stream: the primary sends one answer
-// after another, and the standby sends Acks. A primary of 0.2.0 or older, or a proxy that does not
-// pass upgrades on, answers the read once instead.
+// after another, and the standby sends Acks. Behind a proxy that does not pass upgrades on, the
+// primary answers the read once instead.
 const Protocol = "understudy-link/2"
 
 // Ack acknowledges all entries up to a position.
@@ -25,8 +25,8 @@ type Ack struct {
 	Receiving bool
 }
 
-// ReceivingHeader in the response to an upgrade allows Ack.Receiving. A primary of 0.6.0 or older would read that bit as
-// a part of the feature level.
+// ReceivingHeader in the response to an upgrade shows that the primary reads Ack.Receiving. One without it
+// is older than feature.FloorRelease.
 const ReceivingHeader = "Understudy-Ack-Receiving"
 
 const (

@@ -16,7 +16,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/longlock"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session/auth"
@@ -30,7 +29,6 @@ const (
 
 // Events publishes changes on the event exchange. *events.Hub is one.
 type Events interface {
-	WantsEvents() bool
 	Changed(by string, cmd entry.Command)
 	UserPut(by string, x *entry.UserPut, created bool)
 }
@@ -42,6 +40,8 @@ type Options struct {
 	ReadOnly func() error // returns an error if the cluster accepts no changes
 	Audit    func(audit.Event)
 	Events   Events
+	// OwnsBridges reports whether a user may be the owner of a bridge. May be nil.
+	OwnsBridges func(ctx context.Context, user string) bool
 	// Loopback are the users that log in from the node's own machine only.
 	Loopback []string
 	// Hashing is the algorithm for new passwords; "" is auth.AlgorithmSlow.
@@ -56,8 +56,9 @@ type Service struct {
 	rules    LoginRules // may be nil
 	changed  func()
 	homes    homes
-	limiting longlock.Mutex
-	permits  atomic.Bool // false until the first Refresh, so that reports start closed
+	formers  atomic.Pointer[map[string]formerPassword] // by user
+	changing longlock.Mutex                            // held from the check of a user until its change is applied
+	permits  atomic.Bool                               // false until the first Refresh, so that reports start closed
 
 	refreshing sync.Mutex
 	wake       task.Signal // signalled when a command may have changed the accounts
@@ -69,12 +70,14 @@ type Service struct {
 
 // New returns a Service that is empty until the first Refresh.
 func New(o Options) *Service {
-	return &Service{
+	s := &Service{
 		o: o, registry: auth.NewRegistry(slices.Concat([]string{""}, o.Loopback)...), wake: task.NewSignal(),
 		changed: func() {},
 		request: rand.Uint64(), // random, because an earlier process's changes may still be applied
 		waiting: map[uint64]chan core.Effect{},
 	}
+	s.formers.Store(new(map[string]formerPassword))
+	return s
 }
 
 // Registry returns the users and their permissions.
@@ -111,6 +114,7 @@ func (s *Service) Refresh() {
 		moved, rules = s.homes.refresh(m), s.ruleValues(m)
 		if version = m.AccessVersion(); version != known {
 			users, permissions, topics = m.Users(), m.Permissions(), m.TopicPermissions()
+			s.formers.Store(new(formerPasswords(m)))
 		}
 	})
 	if version != known {
@@ -209,11 +213,7 @@ func (s *Service) record(ctx context.Context, e audit.Event) {
 
 // SetParameter sets or removes a parameter of the system group, and then audits the change and
 // publishes its event.
-func (s *Service) SetParameter(ctx context.Context, what audit.Event, cmd entry.Parameter) (err error) {
-	s.o.View(func(m *core.Machine) { err = api.CheckLevel(feature.Parameters.Level(), m.Level()) })
-	if err != nil {
-		return err
-	}
+func (s *Service) SetParameter(ctx context.Context, what audit.Event, cmd entry.Parameter) error {
 	e, err := s.Propose(ctx, func(request uint64) entry.Command {
 		cmd.Request = request
 		return &cmd

@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -19,8 +20,12 @@ import (
 //   - identity.NodeOwner, for the node and its socket.
 const (
 	// escapePrefix escapes a user name that is stored as a bridge's owner. It has a control character,
-	// which no user name has. Earlier releases find no such user, and so do not run the bridge.
+	// which no user name has.
 	escapePrefix = "--local\t"
+	// standInSuffix follows the name of a deleted user in that of its stand-in: a hidden user without a
+	// password, which keeps the tags and permissions for the bridges of the deleted one. They thus continue,
+	// and gain no rights.
+	standInSuffix = "\t(deleted)"
 )
 
 func isReservedOwner(owner string) bool {
@@ -42,12 +47,69 @@ func ActingUser(ctx context.Context, by string) string {
 	return by
 }
 
-// LocalOwner returns the local user that the stored owner of a bridge stands for.
-func (s *Service) LocalOwner(owner string) (auth.User, bool) {
+// OwnerName returns the name of the local user that the stored owner of a bridge stands for, or "".
+func OwnerName(owner string) string {
 	if isReservedOwner(owner) {
-		return auth.User{}, false
+		return ""
 	}
-	return s.registry.User(strings.TrimPrefix(owner, escapePrefix))
+	return strings.TrimPrefix(owner, escapePrefix)
+}
+
+// LocalOwner returns the local user with whose rights the bridges of a stored owner run.
+func (s *Service) LocalOwner(owner string) (auth.User, bool) {
+	if u, ok := s.registry.User(OwnerName(owner)); ok {
+		return u, true
+	}
+	return s.registry.User(OwnerName(owner) + standInSuffix)
+}
+
+// IsStandIn reports whether a name is that of a hidden user, which keeps the rights of a deleted one for its bridges.
+func IsStandIn(user string) bool { return strings.HasSuffix(user, standInSuffix) }
+
+// replaceStandIn deletes the stand-in of a user, and creates a new one if the user owns bridges.
+func (s *Service) replaceStandIn(ctx context.Context, name string) error {
+	u, exists := s.registry.User(name)
+	if !exists { // a repeated deletion must leave the stand-in
+		return nil
+	}
+	err := s.deleteStandIn(ctx, name)
+	if s.o.OwnsBridges == nil || !s.o.OwnsBridges(ctx, name) {
+		return err
+	}
+	standIn := name + standInSuffix
+	propose := func(command func(request uint64) entry.Command) {
+		if err == nil {
+			_, err = s.Propose(ctx, command)
+		}
+	}
+	propose(func(request uint64) entry.Command {
+		return &entry.UserPut{Request: request, Name: standIn, Tags: strings.Join(u.Tags, ",")}
+	})
+	for _, p := range slices.DeleteFunc(s.TopicPermissions(), func(p api.TopicPermission) bool { return p.User != name }) {
+		propose(func(request uint64) entry.Command {
+			return &entry.TopicPermissionSet{
+				Request: request, User: standIn, Vhost: p.Vhost, Exchange: p.Exchange, Write: p.Write, Read: p.Read,
+			}
+		})
+	}
+	for _, p := range slices.DeleteFunc(s.Permissions(), func(p api.Permission) bool { return p.User != name }) {
+		propose(func(request uint64) entry.Command {
+			return &entry.PermissionSet{
+				Request: request, User: standIn, Vhost: p.Vhost, Configure: p.Configure, Write: p.Write, Read: p.Read,
+			}
+		})
+	}
+	return err
+}
+
+// deleteStandIn deletes the stand-in of a user, if there is one.
+func (s *Service) deleteStandIn(ctx context.Context, name string) (err error) {
+	if _, ok := s.registry.User(name + standInSuffix); ok {
+		_, err = s.Propose(ctx, func(request uint64) entry.Command {
+			return &entry.UserDelete{Request: request, Name: name + standInSuffix}
+		})
+	}
+	return err
 }
 
 // OwnerAdministers reports whether the stored owner of a bridge has the rights of an administrator.

@@ -6,17 +6,14 @@ import (
 	"fmt"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
-	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // LoginRules are the login backends, which global parameters configure. *identity.Service is one.
 type LoginRules interface {
 	Parameters() []string
-	Check(name string, value []byte) (isRules bool, err error)
-	Level(name string, value []byte) uint64
+	Check(name string, value []byte) error
 	Update(values map[string]string) (changed bool)
 }
 
@@ -27,11 +24,10 @@ func (s *Service) Connect(rules LoginRules, changed func()) {
 	s.changed = changed
 }
 
-// ruleValues returns the global parameters that configure OAuth 2 and LDAP. They mean nothing
-// before feature.ExternalUsers.
+// ruleValues returns the global parameters that configure OAuth 2 and LDAP.
 func (s *Service) ruleValues(m *core.Machine) map[string]string {
 	values := map[string]string{}
-	if s.rules != nil && feature.ExternalUsers.In(m.Level()) {
+	if s.rules != nil {
 		for _, name := range s.rules.Parameters() {
 			values[name] = m.Parameter("", name)
 		}
@@ -44,14 +40,10 @@ func (s *Service) CheckRules(name string, value json.RawMessage) error {
 	if s.rules == nil || value == nil {
 		return nil
 	}
-	isRules, err := s.rules.Check(name, value)
-	if err != nil {
+	if err := s.rules.Check(name, value); err != nil {
 		return fmt.Errorf("parameter '%s': %w", name, err)
 	}
-	if isRules {
-		s.o.View(func(m *core.Machine) { err = api.CheckLevel(s.rules.Level(name, value), m.Level()) })
-	}
-	return err
+	return nil
 }
 
 // StoreKeys replicates the keys of OAuth 2 providers.

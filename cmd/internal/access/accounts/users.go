@@ -64,7 +64,7 @@ func (s *Service) Users() []api.User {
 			rows = append(rows, row)
 		}
 	})
-	return rows
+	return slices.DeleteFunc(rows, func(u api.User) bool { return IsStandIn(u.Name) })
 }
 
 // Permissions lists the permissions of all users.
@@ -75,7 +75,7 @@ func (s *Service) Permissions() []api.Permission {
 			rows = append(rows, api.Permission(p))
 		}
 	})
-	return rows
+	return slices.DeleteFunc(rows, func(p api.Permission) bool { return IsStandIn(p.User) })
 }
 
 // TopicPermissions lists topic permissions.
@@ -86,7 +86,7 @@ func (s *Service) TopicPermissions() []api.TopicPermission {
 			rows = append(rows, api.TopicPermission(p))
 		}
 	})
-	return rows
+	return slices.DeleteFunc(rows, func(p api.TopicPermission) bool { return IsStandIn(p.User) })
 }
 
 // PutUser makes a user or changes one.
@@ -95,19 +95,70 @@ func (s *Service) PutUser(ctx context.Context, by, name string, u api.NewUser) e
 	if err != nil {
 		return err
 	}
-	if cmd.KeepHash && !s.HasUser(name) {
+	s.changing.Lock() // two administrators could otherwise demote each other at once
+	defer s.changing.Unlock()
+	u.Name = name
+	if err := s.CheckLockout(ctx, u); err != nil {
+		return err
+	}
+	_, exists := s.registry.User(name)
+	if cmd.KeepHash && !exists {
 		return errors.New("a new user needs a password or a password_hash")
 	}
-	created := s.o.Events.WantsEvents() && !s.HasUser(name)
-	err = s.change(ctx, audit.Event{Event: "user_put", User: name, By: by, Text: "tags: " + cmd.Tags},
+	text := "tags: " + cmd.Tags
+	if u.OverlapSeconds != 0 {
+		if err := s.beginOverlap(ctx, u, &cmd); err != nil {
+			return err
+		}
+		text = fmt.Sprintf("the former password works for %v seconds", u.OverlapSeconds)
+	}
+	err = s.change(ctx, audit.Event{Event: "user_put", User: name, By: by, Text: text},
 		func(request uint64) entry.Command {
 			cmd.Request = request
 			return &cmd
 		})
-	if err == nil {
-		s.o.Events.UserPut(by, &cmd, created)
+	if err != nil {
+		return err
 	}
-	return err
+	s.o.Events.UserPut(by, &cmd, !exists)
+	if err := s.forgetFormer(ctx, name); err != nil {
+		return err
+	}
+	return s.deleteStandIn(ctx, name) // the bridges return to the user, and take their sessions along
+}
+
+// CheckLockout returns an api.Conflict if the changes would take the last administrator's tag or password. A deletion is a
+// change with only a name. Callers that are no local users, such as rabbitmqctl, keep their access, and are never refused.
+func (s *Service) CheckLockout(ctx context.Context, changes ...api.NewUser) error {
+	s.Refresh()
+	caller, local := strings.CutPrefix(audit.PrincipalOf(ctx), auth.Principal("", ""))
+	if !local {
+		return nil
+	}
+	mayLogIn, administrators := map[string]bool{}, []string{}
+	for u := range s.registry.Users() {
+		mayLogIn[u.Name] = u.PasswordHash != "" || u.Name == caller // a directory may check the caller's password
+		if slices.Contains(u.Tags, api.TagAdministrator) {
+			administrators = append(administrators, u.Name)
+		}
+	}
+	anyLeft := func() bool {
+		return slices.ContainsFunc(administrators, func(name string) bool { return mayLogIn[name] })
+	}
+	had := anyLeft()
+	for _, u := range changes {
+		administrators = slices.DeleteFunc(administrators, func(name string) bool { return name == u.Name })
+		if u.Tags != nil && slices.Contains(*u.Tags, api.TagAdministrator) {
+			administrators = append(administrators, u.Name)
+		}
+		if old, _ := s.registry.User(u.Name); u.Password != nil || (u.PasswordHash != nil && *u.PasswordHash != old.PasswordHash) {
+			mayLogIn[u.Name] = u.Password != nil || *u.PasswordHash != ""
+		}
+	}
+	if had && !anyLeft() {
+		return api.Conflict{Err: errors.New("this would leave no administrator who can log in: first add another one with a password")}
+	}
+	return nil
 }
 
 // HasUser reports whether a local user exists.
@@ -179,8 +230,20 @@ func TagsText(tags api.Tags) (string, error) {
 
 // DeleteUser deletes a user; its connections are closed.
 func (s *Service) DeleteUser(ctx context.Context, by, name string) error {
-	return s.change(ctx, audit.Event{Event: "user_deleted", User: name, By: by},
+	s.changing.Lock()
+	defer s.changing.Unlock()
+	if err := s.CheckLockout(ctx, api.NewUser{Name: name}); err != nil {
+		return err
+	}
+	if err := s.replaceStandIn(ctx, name); err != nil {
+		return err
+	}
+	err := s.change(ctx, audit.Event{Event: "user_deleted", User: name, By: by},
 		func(request uint64) entry.Command { return &entry.UserDelete{Request: request, Name: name} })
+	if err != nil {
+		return err
+	}
+	return s.forgetFormer(ctx, name)
 }
 
 // SetUserLimit sets one of a user's limits and keeps the other.
@@ -188,8 +251,8 @@ func (s *Service) SetUserLimit(ctx context.Context, by, user, limit string, valu
 	if value >= math.MaxUint32 {
 		return fmt.Errorf("limit %d is too high", value)
 	}
-	s.limiting.Lock() // one command sets both limits, so concurrent changes would overwrite each other
-	defer s.limiting.Unlock()
+	s.changing.Lock() // one command sets both limits, so concurrent changes would overwrite each other
+	defer s.changing.Unlock()
 	limits := s.registry.Limits(user)
 	switch limit {
 	case api.LimitConnections:
@@ -208,7 +271,7 @@ func (s *Service) SetUserLimit(ctx context.Context, by, user, limit string, valu
 
 // SetPermission sets a user's permissions in a vhost.
 func (s *Service) SetPermission(ctx context.Context, by string, p api.Permission) error {
-	if err := s.checkPatterns(p.Configure, p.Write, p.Read); err != nil {
+	if err := checkPatterns(p.Configure, p.Write, p.Read); err != nil {
 		return err
 	}
 	return s.change(ctx, audit.Event{Event: "permission_set", User: p.User, Vhost: p.Vhost, By: by,
@@ -225,16 +288,37 @@ func (s *Service) SetPermission(ctx context.Context, by string, p api.Permission
 		})
 }
 
-// checkPatterns validates permission patterns, and checks that the feature level supports their
-// syntax.
-func (s *Service) checkPatterns(patterns ...string) (err error) {
-	level := uint64(0)
+// Regrant sets the permissions from a backup in a vhost. It skips the users who were deleted since, even if others have their names.
+func (s *Service) Regrant(ctx context.Context, by, vhost string, grants []api.VhostGrant) error {
+	created := map[string]uint64{}
+	s.o.View(func(m *core.Machine) {
+		for _, u := range m.Users() {
+			created[u.Name] = u.Created
+		}
+	})
+	for _, g := range grants {
+		if at, exists := created[g.User]; !exists || at != g.Created || IsStandIn(g.User) {
+			continue
+		}
+		for _, p := range g.Topics { // first, because they narrow the permission
+			p.User = g.User
+			p.Vhost = vhost
+			if err := s.SetTopicPermission(ctx, by, p); err != nil {
+				return err
+			}
+		}
+		g.Vhost = vhost
+		if err := s.SetPermission(ctx, by, g.Permission); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkPatterns validates permission patterns.
+func checkPatterns(patterns ...string) (err error) {
 	for _, p := range patterns {
 		err = errors.Join(err, auth.CheckPattern(p))
-		level = max(level, auth.PatternLevel(p))
-	}
-	if err == nil {
-		s.o.View(func(m *core.Machine) { err = api.CheckLevel(level, m.Level()) })
 	}
 	return err
 }
@@ -250,7 +334,7 @@ func (s *Service) ClearPermission(ctx context.Context, by, user, vhost string) e
 
 // SetTopicPermission narrows what routing keys a user may use with an exchange.
 func (s *Service) SetTopicPermission(ctx context.Context, by string, p api.TopicPermission) error {
-	if err := errors.Join(CheckTopicExchange(p.Exchange), s.checkPatterns(p.Write, p.Read)); err != nil {
+	if err := errors.Join(CheckTopicExchange(p.Exchange), checkPatterns(p.Write, p.Read)); err != nil {
 		return err
 	}
 	return s.change(ctx, audit.Event{Event: "topic_permission_set", User: p.User, Vhost: p.Vhost, By: by,

@@ -18,8 +18,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"github.com/understudy-mq/understudy/cmd/pagecache"
 	"github.com/understudy-mq/understudy/internal/replay"
+	"github.com/understudy-mq/understudy/internal/testing/pagecache"
 )
 
 func open(t *testing.T, fs vfs.FS, o Options) *Log {

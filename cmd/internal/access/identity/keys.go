@@ -230,7 +230,7 @@ func (j jwks) publicKeys() (keySet, error) {
 }
 
 // encode returns public keys in the order of their ids. Keys with the same id keep the provider's
-// order, because older versions use only the last one.
+// order.
 func (s keySet) encode() (j jwks) {
 	for _, id := range slices.Sorted(maps.Keys(s)) {
 		for _, k := range s[id] {

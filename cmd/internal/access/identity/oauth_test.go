@@ -114,7 +114,7 @@ func (s *site) RoundTrip(r *http.Request) (*http.Response, error) {
 
 const testRules = `{"resource_server_id":"rabbitmq","issuer":"` + testIssuer + `","jwks_uri":"` + testIssuer + `/keys"}`
 
-func newSite(directory Backend, keys ...jose.JSONWebKey) *site {
+func newSite(directory Directory, keys ...jose.JSONWebKey) *site {
 	s := &site{published: keys, values: map[string]string{}}
 	users := auth.Static{"local": {Name: "local", PasswordHash: auth.HashPassword("secret")}, "blank": {Name: "blank"}}
 	s.Service = New(Options{
@@ -398,6 +398,10 @@ type directory struct {
 
 func (*directory) Name() string  { return "ldap" }
 func (*directory) Enabled() bool { return true }
+
+func (*directory) Account(name string) string {
+	return strings.ToLower(strings.Join(strings.Fields(name), " "))
+}
 
 func (d *directory) Login(_ context.Context, user, password string, t *Trace) (*auth.Identity, error) {
 	d.asked++

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -188,29 +187,14 @@ func TestOwnerClaimsAreInheritedAndMustNotBeEmpty(t *testing.T) {
 	}
 }
 
-func TestNewKeysNeedTheirFeatureLevelInEverySpelling(t *testing.T) {
-	s := newSite(&directory{})
-	for rules, want := range map[string]uint64{
-		``: entry.LevelGuards, `"also_issuers":["a"],`: entry.LevelGuards,
-		`"owner_claims":["a"],`: entry.LevelReports, `"Owner_\u0063laims":"a",`: entry.LevelReports,
-		`"accept_id_tokens":null,`:                                    entry.LevelReports,
-		`"resource_servers":{"a":{"accept_id_tokens":false},"a":{}},`: entry.LevelReports,
-	} {
-		value := []byte(withRules(rules))
-		if err := CheckOAuth(value); err != nil || s.Level(OAuthName, value) != want {
-			t.Errorf("{%s} needs level %d, want %d: %v", rules, s.Level(OAuthName, value), want, err)
-		}
-	}
-}
-
 // A new field of the OAuth 2 rules needs a feature level. Nodes of an older release would reject
 // rules with that field, and lock out their users.
-func TestEveryKeyOfTheRulesHasAFeatureLevel(t *testing.T) {
+func TestThePreviousReleaseKnowsEveryKeyOfTheRules(t *testing.T) {
 	released := strings.Fields(`resource_server_id default_oauth_provider resource_servers oauth_providers sign_in id oauth_provider_id
 		verify_aud require_exp scope_prefix scope_aliases scope_pattern_syntax additional_scopes_key preferred_username_claims
 		issuer also_issuers jwks_uri signing_keys default_key algorithms discovery_endpoint_path discovery_endpoint_params token_endpoint
 		authorization_endpoint end_session_endpoint https ca_certificates label client_id client_secret scopes token_endpoint_auth_method
-		authorization_endpoint_params token_endpoint_params end_session`)
+		authorization_endpoint_params token_endpoint_params end_session owner_claims accept_id_tokens`)
 	var visit func(reflect.Type)
 	visit = func(of reflect.Type) {
 		switch of.Kind() {
@@ -222,8 +206,8 @@ func TestEveryKeyOfTheRulesHasAFeatureLevel(t *testing.T) {
 					continue
 				}
 				key, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-				if !field.Anonymous && !slices.Contains(released, key) && keyLevels[key] == 0 {
-					t.Errorf("add the key of %s.%s to keyLevels", of.Name(), field.Name)
+				if !field.Anonymous && !slices.Contains(released, key) {
+					t.Errorf("the previous release cannot read the key of %s.%s: refuse it until the upgrade is finalized", of.Name(), field.Name)
 				}
 				visit(field.Type)
 			}

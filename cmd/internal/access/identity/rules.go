@@ -16,7 +16,6 @@ import (
 	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
-	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // Rules are the value of the global parameter oauth2. The keys are those of RabbitMQ's
@@ -134,31 +133,6 @@ func (r *Rules) checkStaticKeys() error {
 		}
 	}
 	return errors.Join(faults...)
-}
-
-// keyLevels has the feature level of each field that was added to the OAuth 2 rules after their
-// first release. Older versions reject rules with such a field, even if its value is null, and then
-// admit nobody.
-var keyLevels = map[string]uint64{
-	"owner_claims":     feature.OAuthOwnersAndIDTokens.Level(),
-	"accept_id_tokens": feature.OAuthOwnersAndIDTokens.Level(),
-}
-
-// Level returns the feature level from which all members can read a value of the parameter oauth2.
-// Keys are compared without case, as encoding/json does.
-func (o *OAuth) Level(rules []byte) uint64 {
-	level := feature.ExternalUsers.Level()
-	d := json.NewDecoder(bytes.NewReader(rules))
-	d.UseNumber()
-	for token, err := d.Token(); err == nil; token, err = d.Token() {
-		text, _ := token.(string)
-		for key, needed := range keyLevels {
-			if strings.EqualFold(text, key) {
-				level = max(level, needed)
-			}
-		}
-	}
-	return level
 }
 
 // ParseRules reads and validates a value of the parameter oauth2. Its errors contain no key.

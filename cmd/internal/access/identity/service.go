@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/httpauth"
 	"github.com/understudy-mq/understudy/internal/fair"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -33,7 +31,7 @@ type Options struct {
 	Keys  KeyStore
 	// Directory is the LDAP backend, which checks the passwords that are not those of local users. May
 	// be nil.
-	Directory Backend
+	Directory Directory
 	// HTTP is the backend for an HTTP authentication service. May be nil.
 	HTTP *httpauth.Backend
 	// Order names the backends that may admit users, in the order in which they are tried. nil means
@@ -106,22 +104,13 @@ func (s *Service) Parameters() []string {
 	return names
 }
 
-// Check validates a global parameter. isRules is false if no backend has that name.
-func (s *Service) Check(name string, value []byte) (isRules bool, err error) {
+// Check validates a global parameter. It accepts any value if no backend has that name.
+func (s *Service) Check(name string, value []byte) error {
 	b := s.backend(name)
 	if b == nil {
-		return false, nil
+		return nil
 	}
-	return true, b.Check(value)
-}
-
-// Level returns the feature level that a valid global parameter of a backend needs. A backend whose
-// rules have gained keys since feature.ExternalUsers has a method Level.
-func (s *Service) Level(name string, value []byte) uint64 {
-	if b, ok := s.backend(name).(interface{ Level(rules []byte) uint64 }); ok {
-		return b.Level(value)
-	}
-	return feature.ExternalUsers.Level()
+	return b.Check(value)
 }
 
 // Update passes the current global parameters to the login backends, and reports whether any has
@@ -233,13 +222,11 @@ func (s *Service) loginByToken(ctx context.Context, x Secret, t *Trace) (*auth.I
 	return who, err
 }
 
-// accountOf returns the key under which the failed logins of a directory's user are counted. A
-// Directory that knows which names belong to one account has a method Account.
-func (s *Service) accountOf(name string) string {
-	if d, ok := s.o.Directory.(interface{ Account(name string) string }); ok {
-		return d.Account(name)
-	}
-	return strings.ToLower(strings.Join(strings.Fields(name), " ")) // as directories compare names
+// Directory is a Backend whose users may have several names.
+type Directory interface {
+	Backend
+	// Account returns the key under which the failed logins of a name are counted.
+	Account(name string) string
 }
 
 // awaitDirectoryTurn waits for an LDAP login's turn. If it has to wait, it logs that the limit was
@@ -268,11 +255,11 @@ func (s *Service) loginByDirectory(ctx context.Context, x Secret, t *Trace) (*au
 	if err := s.awaitDirectoryTurn(ctx, turn, x.Peer); err != nil {
 		return nil, err
 	}
-	if err := s.directoryFailures.Check(s.accountOf(x.User), x.Peer); err != nil {
+	if err := s.directoryFailures.Check(s.o.Directory.Account(x.User), x.Peer); err != nil {
 		return nil, err
 	}
 	who, err := s.o.Directory.Login(ctx, x.User, x.Password, t)
-	switch account := s.accountOf(x.User); { // the login may have found the name's entry
+	switch account := s.o.Directory.Account(x.User); { // the login may have found the name's entry
 	case err == nil:
 		s.directoryFailures.Succeeded(account, x.Peer)
 	case errors.As(err, new(*auth.Refusal)):

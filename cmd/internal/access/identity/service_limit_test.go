@@ -34,10 +34,10 @@ func TestALoginThatWaitsForTheDirectoryIsReported(t *testing.T) {
 func TestALoginOvertakesThoseOfACrowdedAddress(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		key := newJWK("a")
-		s := newSite(nil, key)
+		s := newSite(&directory{}, key)
 		must(s.login(sign(key, nil))) // fetches the key
 		peer := &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}
-		for range 1000 { // the login ends at this limit, so it needs no directory
+		for range 1000 { // the login ends at this limit, so the directory is not asked
 			s.directoryFailures.Failed("u", peer)
 		}
 		x := Secret{User: "u", Password: sign(key, nil), Peer: peer}

@@ -80,13 +80,14 @@ func (s *Service) Status() Status {
 // probe checks that the servers of the configured login backends answer. It does so regularly, and
 // after a change of their rules, until ctx ends.
 func (s *Service) probe(ctx context.Context) {
-	for pause := retryInterval; ; {
+	pauses := task.Doubling(retryInterval, probeInterval)
+	for failedBefore := false; ; {
 		results, failed := map[string]string{}, false
 		for name, probe := range s.probesInUse {
 			bounded, cancel := context.WithTimeout(ctx, probeTimeout)
 			results[name] = ""
 			if err := probe(bounded); err != nil {
-				if failed = true; pause > retryInterval { // not the first failure in a row
+				if failed = true; failedBefore {
 					results[name] = err.Error()
 				}
 			}
@@ -97,10 +98,11 @@ func (s *Service) probe(ctx context.Context) {
 		s.probes.mu.Unlock()
 		wait := probeInterval
 		if failed {
-			wait, pause = pause, min(2*pause, probeInterval)
+			wait = pauses.NextBackOff()
 		} else {
-			pause = retryInterval
+			pauses.Reset()
 		}
+		failedBefore = failed
 		select {
 		case <-ctx.Done():
 			return

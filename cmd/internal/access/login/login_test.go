@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/coretest"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/ticket"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -46,27 +47,45 @@ func TestALoginIsCheckedAgainstTheNewestState(t *testing.T) {
 	}
 }
 
-// An earlier release cannot read the sessions of token users, and may have stored any value in the
-// parameter "oauth2".
-func TestLoginRulesApplyOnlyAfterTheUpgradeIsFinalized(t *testing.T) {
+// An earlier release may have stored any value in the parameter "oauth2".
+func TestInvalidStoredRulesAdmitNobody(t *testing.T) {
 	system := coretest.NewReleased(t)
-	system.Control(&entry.LevelRaise{Level: entry.LevelStreams}, &entry.Parameter{Name: identity.OAuthName, Value: `"a note"`})
+	system.Control(&entry.LevelRaise{Level: entry.Level}, &entry.Parameter{Name: identity.OAuthName, Value: `"a note"`})
 	a := accounts.New(accounts.Options{
 		View: func(look func(*core.Machine)) { look(system.Machine) },
 	})
 	identities := identity.New(identity.Options{Host: identity.Host{Logger: slog.New(slog.DiscardHandler)}})
 	a.Connect(identities, func() {})
-	reason := func() string {
-		a.Refresh()
-		_, err := identities.OAuth().Login(t.Context(), "", "token", nil)
-		return reasonOf(err)
+	a.Refresh()
+	_, err := identities.OAuth().Login(t.Context(), "", "token", nil)
+	if got := reasonOf(err); !strings.Contains(got, "oauth2 is invalid") {
+		t.Errorf("the reason is %q", got)
 	}
-	if got := reason(); !strings.Contains(got, "not configured") {
-		t.Errorf("before: %s", got)
+}
+
+func TestATicketDoesNotLogInANewUserOfTheSameName(t *testing.T) {
+	system := coretest.New(t)
+	a := accounts.New(accounts.Options{View: func(look func(*core.Machine)) { look(system.Machine) }})
+	system.Control(&entry.UserPut{Name: "app"})
+	a.Refresh()
+	s := New(Options{
+		Accounts: a, Users: auth.New(auth.Options{Users: a.Registry()}), Identities: identity.New(identity.Options{}),
+		Audit: func(audit.Event) {}, Stale: func() error { return nil }, Standby: func() bool { return false },
+		Logger: slog.New(slog.DiscardHandler),
+	})
+	stub := ticket.NewStub("secret", "", "", a.Registry().UserID("app"))
+	logsIn := func() bool {
+		text := ticket.Ticket{User: "app", Secret: "secret"}.Encode()
+		who, _ := s.Ticket(text, nil, func(ticket.Ticket) (string, error) { return stub, nil })
+		return who != nil
 	}
-	system.Control(&entry.LevelRaise{Level: entry.LevelGuards})
-	if got := reason(); !strings.Contains(got, "oauth2 is invalid") {
-		t.Errorf("after: %s", got)
+	if !logsIn() {
+		t.Fatal("the ticket is refused")
+	}
+	system.Control(&entry.UserDelete{Name: "app"}, &entry.UserPut{Name: "app"})
+	a.Refresh()
+	if logsIn() {
+		t.Error("the ticket has outlived its user")
 	}
 }
 
@@ -76,6 +95,8 @@ type carelessDirectory struct{ identity.Backend }
 
 func (carelessDirectory) Name() string  { return "ldap" }
 func (carelessDirectory) Enabled() bool { return true }
+
+func (carelessDirectory) Account(name string) string { return name }
 
 func (carelessDirectory) Login(_ context.Context, user, password string, _ *identity.Trace) (*auth.Identity, error) {
 	return &auth.Identity{User: user, Owner: strings.Trim(password, "[]"), Grants: identity.ParseScopes(nil, identity.ScopeOptions{})}, nil

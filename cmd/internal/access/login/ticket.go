@@ -1,6 +1,7 @@
 package login
 
 import (
+	"bytes"
 	"net"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
@@ -31,6 +32,8 @@ func (s *Service) Ticket(text string, peer net.Addr, stubOf func(ticket.Ticket) 
 		return nil, nil
 	case stub.Backend != "":
 		who, err = s.o.Identities.Restore(stub.Backend, stub.Record)
+	case len(stub.Record) > 0 && !bytes.Equal(stub.Record, s.o.Accounts.Registry().UserID(t.User)):
+		return nil, nil // the ticket of a deleted user must not log in a new user of that name
 	case s.o.Identities.Uses(identity.LocalName):
 		who, err = s.o.Users.Certified(t.User, peer)
 	}

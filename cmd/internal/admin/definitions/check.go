@@ -1,10 +1,13 @@
 package definitions
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"math"
+	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -32,8 +35,6 @@ type State struct {
 	CheckExchange func(name string) error
 	// CheckGlobal checks the name and the size of a parameter.
 	CheckGlobal func(api.GlobalParameter) error
-	// Level is the feature level that all groups have.
-	Level uint64
 }
 
 // Vhost is the current content of one vhost.
@@ -54,6 +55,7 @@ type Plan struct {
 	Globals          []api.GlobalParameter
 	Within           []Within // by vhost
 	LeftOut          Faults   // the skipped entries, with the reasons
+	Ignored          Faults   // what the file says of valid entries, and the import does not do
 	Restores         bool     // the file is Understudy's own export, so the result must equal it
 }
 
@@ -70,11 +72,11 @@ type Within struct {
 }
 
 // refusal returns an error if the vhost is fragmented and does not support a command.
-func (w *Within) refusal(level uint64, cmd entry.Command) error {
+func (w *Within) refusal(cmd entry.Command) error {
 	if !w.fragmented {
 		return nil
 	}
-	if text := core.FragmentRefusalAt(level, w.Vhost, cmd); text != "" {
+	if text := core.FragmentRefusalAt(feature.Floor, w.Vhost, cmd); text != "" {
 		return errors.New(text)
 	}
 	return nil
@@ -86,6 +88,8 @@ const Channel = 1
 // check holds the state of one file's validation.
 type check struct {
 	faults Faults
+	file   *File
+	text   json.RawMessage // the current entry
 	place  string          // the position of the current entry in the file
 	places map[any]string  // the position of each command's entry
 	skip   bool            // omit invalid entries, and also report the entries that depend on them
@@ -94,7 +98,7 @@ type check struct {
 	have   State
 	users  map[string]bool
 	vhosts map[string]*Within
-	seen   map[string]bool // the queues and exchanges that the file has declared so far
+	seen   map[string]json.RawMessage // the queues and exchanges that the file has declared so far
 	plan   Plan
 }
 
@@ -105,7 +109,8 @@ type check struct {
 func Check(d *File, have State, skip bool) (Plan, error) {
 	c := &check{
 		faults: slices.Clone(d.faults), places: map[any]string{}, skip: skip, partly: d.partly, faulty: map[string]bool{}, have: have,
-		users: map[string]bool{}, vhosts: map[string]*Within{}, seen: map[string]bool{}, plan: Plan{Restores: d.ours},
+		users: map[string]bool{}, vhosts: map[string]*Within{}, seen: map[string]json.RawMessage{}, file: d,
+		plan: Plan{Restores: d.ours, Ignored: slices.Clone(d.ignored)},
 	}
 	if skip {
 		c.partly = nil
@@ -140,6 +145,8 @@ func Check(d *File, have State, skip bool) (Plan, error) {
 func each[T any](c *check, d *File, section string, entries []T, validate func(T)) {
 	for i, x := range entries {
 		c.place = d.places[section][i]
+		c.text = d.texts[section][i]
+		c.keys(section, c.text, reflect.TypeFor[T]())
 		validate(x)
 	}
 }
@@ -148,6 +155,54 @@ func each[T any](c *check, d *File, section string, entries []T, validate func(T
 func (c *check) fault(format string, args ...any) {
 	c.faults = append(c.faults, c.place+": "+fmt.Sprintf(format, args...))
 }
+
+// ignore records a part of the current entry that has no effect.
+func (c *check) ignore(format string, args ...any) {
+	c.plan.Ignored.add("%s: %s", c.place, fmt.Sprintf(format, args...))
+}
+
+// keys reports the keys of an object that its type lacks. One that resembles a missing key is a fault, because the
+// entry would be created without that value, and no later import changes a queue.
+func (c *check) keys(section string, text json.RawMessage, t reflect.Type) {
+	var members map[string]json.RawMessage
+	_ = json.Unmarshal(text, &members) // anything else has no keys
+	var missing []string
+	for _, f := range reflect.VisibleFields(t) {
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		before := len(members)
+		if name == "metadata" {
+			c.keys(section, members[name], f.Type.Elem())
+		}
+		maps.DeleteFunc(members, func(key string, _ json.RawMessage) bool { return strings.EqualFold(key, name) })
+		if len(members) == before && len(name) >= stemBytes {
+			missing = append(missing, name)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(members)) {
+		at := slices.IndexFunc(missing, func(name string) bool { return strings.HasPrefix(strings.ToLower(key), name[:stemBytes]) })
+		switch {
+		case saysNothing(members[key]), section == "vhosts" && key == "limits" && c.file.hasLimits():
+		case at >= 0:
+			c.fault("%s: unknown key %.100q: did you mean %q?", section, key, missing[at])
+		default:
+			c.ignore("%s: the key %.100q has no effect", section, key)
+		}
+	}
+}
+
+// stemBytes is the length of the common start by which an unknown key resembles a known one, as args does arguments.
+const stemBytes = 3
+
+// saysNothing reports whether a JSON value has only what an export writes for something that is not set.
+func saysNothing(text json.RawMessage) bool {
+	var members map[string]json.RawMessage
+	if json.Unmarshal(text, &members) != nil {
+		return unsetValue.Match(text)
+	}
+	return !slices.ContainsFunc(slices.Collect(maps.Values(members)), func(x json.RawMessage) bool { return !unsetValue.Match(x) })
+}
+
+var unsetValue = regexp.MustCompile(`^(null|false|"(|classic|undefined)"|\[\s*\])$`)
 
 // sound reports whether validation has found no new error. before is the earlier number of errors.
 func (c *check) sound(before int) bool { return len(c.faults) == before }
@@ -169,16 +224,7 @@ func (c *check) user(u api.DefinedUser) {
 }
 
 func (c *check) vhost(v api.DefinedVhost) {
-	if v.New().Tracing && !feature.BrokerReports.In(c.have.Level) {
-		c.fault("vhosts: '%s': older versions have no firehose: finalize the upgrade first (see understudy upgrade status)", v.Name)
-		v.Tracing = nil
-	}
-	err := c.have.CheckVhost(v.Name, v.New())
-	fragmented := v.New().Fragments != nil && *v.New().Fragments > 1
-	if err == nil && fragmented && !feature.Fragments.In(c.have.Level) {
-		err = errors.New("fragments: " + tooNew)
-	}
-	if err != nil {
+	if err := c.have.CheckVhost(v.Name, v.New()); err != nil {
 		c.fault("vhosts: '%s': %s", v.Name, oneLine(err))
 		if c.skip {
 			return
@@ -186,6 +232,7 @@ func (c *check) vhost(v api.DefinedVhost) {
 	}
 	if c.vhosts[v.Name] == nil {
 		have, _ := c.have.Vhost(v.Name)
+		fragmented := v.New().Fragments != nil && *v.New().Fragments > 1
 		c.vhosts[v.Name] = &Within{
 			Vhost:      v.Name,
 			Limits:     map[string]int64{},
@@ -229,16 +276,10 @@ func (c *check) granted(section, user, vhost string, patterns ...string) (sound 
 	for _, p := range patterns {
 		if err := auth.CheckPattern(p); err != nil {
 			c.fault("%s: '%s': %s", section, user, oneLine(err))
-		} else if auth.PatternLevel(p) > c.have.Level {
-			c.fault("%s: '%s': pattern %.100q: %s", section, user, p, tooNew)
 		}
 	}
 	return w != nil && c.sound(before)
 }
-
-// tooNew is the error for an entry of the file that needs a higher feature level than the cluster
-// has.
-const tooNew = "older versions cannot read this: finalize the upgrade first (understudy upgrade finish)"
 
 func (c *check) permission(p api.Permission) {
 	if c.granted("permissions", p.User, p.Vhost, p.Configure, p.Write, p.Read) {
@@ -262,6 +303,7 @@ func (c *check) parameter(p api.Parameter) {
 			c.fault("parameters: operator policy '%s': %v", p.Name, jsontext.Explain(err))
 			return
 		}
+		c.keys("operator policies", p.Value, reflect.TypeOf(policy))
 		c.policy("operator policies", p.Vhost, p.Name, policy, true, exactIn(p.Exact))
 	case api.ComponentLimits:
 		c.limits(p)
@@ -277,14 +319,10 @@ func (c *check) parameter(p api.Parameter) {
 func (c *check) bridge(p api.Parameter) {
 	w := c.within("parameters", p.Name, p.Vhost)
 	err := errors.Join(bridge.Check(p.Component, p.Name, p.Value), c.have.CheckGlobal(api.GlobalParameter{Name: p.Name, Value: p.Value}))
-	switch {
-	case err == nil && !feature.Parameters.In(c.have.Level):
-		err = errors.New(tooNew)
-	case err == nil && w != nil:
-		w.Parameters = append(w.Parameters, p)
-	}
 	if err != nil {
 		c.fault("parameters: %s '%s' in vhost '%s': %s", p.Component, p.Name, p.Vhost, oneLine(err))
+	} else if w != nil {
+		w.Parameters = append(w.Parameters, p)
 	}
 }
 
@@ -311,9 +349,7 @@ func (c *check) global(p api.GlobalParameter) {
 	case p.Name == "internal_cluster_id", err == nil && len(p.Value) == 0: // setting no value would delete it
 	case err != nil:
 		c.fault("global_parameters: '%s': %s", p.Name, oneLine(err))
-	case !feature.Parameters.In(c.have.Level) && p.Name != "cluster_name" && p.Name != "cluster_tags":
-		c.fault("global_parameters: '%s': %s", p.Name, tooNew)
-	case feature.Parameters.In(c.have.Level):
+	default:
 		c.plan.Globals = append(c.plan.Globals, p)
 	}
 }
@@ -323,12 +359,17 @@ func (c *check) policy(section, vhost, name string, p api.NewPolicy, operator bo
 	if w == nil {
 		return
 	}
-	cmd, err := policyCommand(vhost, exactText(name, exact.Name), p, operator, exact.Legacy)
-	if err == nil && core.PolicyLevel(cmd) > c.have.Level {
-		err = errors.New(tooNew)
+	unknown := unknownKeys(p)
+	if len(unknown) > 0 && exact.Legacy {
+		c.ignore("%s: '%s' in vhost '%s': %q have no effect", section, name, vhost, unknown)
+	} else if len(unknown) > 0 && c.skip && len(unknown) < len(p.Definition) { // the policy's other keys still apply
+		c.fault("%s: '%s' in vhost '%s': %q are not recognised policy settings", section, name, vhost, unknown)
+		p.Definition = maps.Clone(p.Definition)
+		maps.DeleteFunc(p.Definition, func(key string, _ json.RawMessage) bool { return slices.Contains(unknown, key) })
 	}
+	cmd, err := policyCommand(vhost, exactText(name, exact.Name), p, operator, exact.Legacy)
 	if err == nil {
-		err = w.refusal(c.have.Level, cmd)
+		err = w.refusal(cmd)
 	}
 	if err != nil {
 		c.fault("%s: '%s' in vhost '%s': %s", section, name, vhost, oneLine(err))
@@ -358,10 +399,25 @@ func policyCommand(vhost, name string, p api.NewPolicy, operator, legacy bool) (
 	if cmd.ApplyTo == "" {
 		cmd.ApplyTo = "all"
 	}
-	if err := session.ValidatePolicy(cmd); err != nil && !legacy {
+	if err := validatePolicy(cmd); err != nil && !legacy {
 		return nil, err
 	}
 	return cmd, core.CheckPolicy(cmd)
+}
+
+func unknownKeys(p api.NewPolicy) []string {
+	definition, _ := jsontable.Encode(p.Definition) // policyCommand reports an error
+	return core.UnknownPolicyKeys(definition)
+}
+
+func validatePolicy(cmd *entry.PolicySet) error {
+	if err := session.ValidatePolicy(cmd); err != nil {
+		return err
+	}
+	if unknown := core.UnknownPolicyKeys(cmd.Definition); len(unknown) > 0 {
+		return fmt.Errorf("validation failed: policy '%s': %q are not recognised policy settings", cmd.Name, unknown)
+	}
+	return nil
 }
 
 // oneLine keeps joined errors on one line.

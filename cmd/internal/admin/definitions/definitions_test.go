@@ -43,7 +43,6 @@ func planOf(t *testing.T, text, vhost string, skip bool) (Plan, Faults) {
 		CheckVhost:    func(string, api.NewVhost) error { return nil },
 		CheckExchange: func(string) error { return nil },
 		CheckGlobal:   func(api.GlobalParameter) error { return nil },
-		Level:         entry.Level,
 	}, skip)
 	errors.As(err, &faults)
 	return p, faults
@@ -108,9 +107,9 @@ var place = regexp.MustCompile(`^line \d+(, column \d+)?: `)
 
 func TestAFaultDoesNotHideTheNext(t *testing.T) {
 	for _, c := range []struct{ name, text, vhost, want string }{
-		{"no JSON", `{`, "", "the file ends, and the { of line 1"},
+		{"no JSON", `{`, "", "parsing value: unexpected EOF"},
 		{"no object", `[]`, "", "definitions must be a JSON object"},
-		{"more", `{}{}`, "", "unexpected '{' after the end"},
+		{"more", `{}{}`, "", "invalid character after top-level value"},
 		{"lists", `{"queues":7,"users":{},"exchanges":[1,{"name":2}]}`, "",
 			"queues must be a list|users must be a list|exchanges: the value must be an object|exchanges: name must be a string"},
 		{"of a file that can be read in part", `{"users":7,"vhosts":[7],"policies":7,"queues":[7,{"vhost":"/","name":"n","arguments":{"x-max-length":-1}}],
@@ -203,7 +202,40 @@ func TestSeveralFilesAreOneAndFaultsNameTheirs(t *testing.T) {
 		t.Errorf("their text is read as %+v, %v", again, err)
 	}
 	if _, err := Read("", Source{Name: "a.json", Text: []byte(`{}`)}, Source{Name: "b.json", Text: []byte("{\n,}")}); err == nil ||
-		err.Error() != "b.json: line 2, column 1: extra comma" {
+		err.Error() != "b.json: line 2, column 1: invalid character at start of value" {
 		t.Errorf("%v", err)
+	}
+}
+
+func TestAnImportDoesWhatTheFileSaysOrNamesWhatItWillNotDo(t *testing.T) {
+	const policy = `"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"x-max-length":2,"max-length":3}}]`
+	for _, c := range []struct{ text, refused, ignored string }{
+		{policy, `"x-max-length"`, ""},
+		{`"product_name":"Understudy","understudy_feature_level":7,` + policy, "", `"x-max-length"`},
+		{`"parameters":[{"component":"operator_policy","vhost":"/","name":"p","value":{"pattern":"","definition":{"ttl":2}}}]`, `"ttl"`, ""},
+		{`"parameters":[{"component":"operator_policy","vhost":"/","name":"p",
+			"value":{"pattern":"","apply_to":"queues","definition":{"max-length":2}}}]`, `did you mean "apply-to"`, ""},
+		{`"queues":[{"vhost":"/","name":"n","args":{"x-max-length":1}}]`, `did you mean "arguments"`, ""},
+		{`"queues":[{"vhost":"/","name":"n","autoDelete":true}]`, `did you mean "auto_delete"`, ""},
+		{`"bindings":[{"vhost":"/","source":"x","destination":"q","destination_type":"queue","routingKey":"k"}]`, `"routing_key"`, ""},
+		{`"vhosts":[{"name":"v","metadata":{"defaultQueueType":"quorum"}}]`, `"default_queue_type"`, ""},
+		{`"queues":[{"vhost":"/","name":"n","x-message-ttl":5,"Durable":true,"comment":""}]`, "", `"x-message-ttl" has no effect`},
+		{`"queues":[{"vhost":"/","name":"n","arguments":{"x-delivery-limit":3}}]`, "", "x-delivery-limit"},
+		{`"queues":[{"vhost":"/","name":"q","arguments":{"x-max-length":1}}]`, "", "'q' exists, and stays as it is"},
+		{`"queues":[{"vhost":"/","name":"n"},{"vhost":"/","name":"n","durable":false}]`, "", "listed again"},
+		{`"queues":[{"vhost":"/","name":"q"},{"vhost":"/","name":"q"}],"exchanges":[{"vhost":"/","name":"x","type":"topic"}]`, "", ""},
+		{`"vhosts":[{"name":"v","default_queue_type":"quorum"}],"queues":[{"vhost":"v","name":"n","type":"classic"}]`,
+			"", "the type is quorum and not classic"},
+	} {
+		p, faults := plan(t, "{"+c.text+"}", "")
+		for want, got := range map[*string]Faults{&c.refused: faults, &c.ignored: p.Ignored} {
+			if len(got) != min(len(*want), 1) || !strings.Contains(got.Error(), *want) {
+				t.Errorf("%s: reported is %q, want %q", c.text, got, *want)
+			}
+		}
+	}
+	p, _ := planOf(t, "{"+policy+"}", "", true)
+	if len(p.LeftOut) != 1 || core.UnknownPolicyKeys(p.Within[0].Policies[0].Definition) != nil {
+		t.Errorf("with skip, %q is left out", p.LeftOut)
 	}
 }

@@ -55,7 +55,7 @@ func ExactOf(cmd entry.Addressed) *api.Exact {
 // ExactOfPolicy returns the extra export data that marks a policy as legacy if the current
 // validation would refuse it, and otherwise nil.
 func ExactOfPolicy(name string, definition []byte) *api.Exact {
-	if session.ValidatePolicy(&entry.PolicySet{Name: name, Definition: definition}) == nil {
+	if validatePolicy(&entry.PolicySet{Name: name, Definition: definition}) == nil {
 		return nil
 	}
 	return &api.Exact{Legacy: true, Name: notUTF8(name)}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // RabbitMQ's fields do not say which binding of a hashing exchange gets which keys. Understudy's exports
@@ -40,19 +39,14 @@ func HashingType(x *api.DefinedExchange) string {
 	return kind
 }
 
-// hashing returns the method and the position that an entry asks for. A cluster whose upgrade is not
-// finished has only its own method, and no positions.
+// hashing returns the method and the position that an entry asks for.
 func (c *check) hashing(section, name string, exact api.Exact) (entry.Hashing, uint64) {
 	method := slices.Index(hashingNames, exact.Hashing)
-	switch {
-	case method < 0:
+	if method < 0 {
 		c.fault("%s: '%s': exact.hashing must be one of %s", section, name, strings.Join(hashingNames[1:], ", "))
-	case feature.RabbitMQHashing.In(c.have.Level):
-		return entry.Hashing(method), exact.Position
-	case entry.Hashing(method) == entry.HashingRabbitMQ:
-		c.fault("%s: '%s': %s", section, name, tooNew)
+		return 0, 0
 	}
-	return 0, 0
+	return entry.Hashing(method), exact.Position
 }
 
 // keepOldHashing gives the hashing exchanges from the index first on the method of the version that has
@@ -96,8 +90,9 @@ func (f *File) guessBindingOrder(first int, version string) {
 		if byBytes && kindOf(a) == typeModulusHash {
 			compare = strings.Compare
 		}
+		destination := compare(a.Destination, b.Destination)
 		return cmp.Or(strings.Compare(a.Vhost, b.Vhost), strings.Compare(a.Source, b.Source),
-			strings.Compare(a.DestinationType, b.DestinationType), compare(a.Destination, b.Destination),
+			strings.Compare(a.DestinationType, b.DestinationType), destination,
 			strings.Compare(a.RoutingKey, b.RoutingKey))
 	})
 	rearrange(f.Bindings, slots, order)

@@ -42,7 +42,7 @@ func (c *check) queue(q api.DefinedQueue) {
 	exact := exactIn(q.Exact)
 	q.Name = session.CleanName(exactText(q.Name, exact.Name))
 	c.declare("queues", q.Vhost, q.Name, q.Arguments, exact, func(arguments []byte) entry.Addressed {
-		arguments, unsupported = core.SplitArgumentsAt(c.have.Level, KeepType(arguments, q.Type, c.vhosts[q.Vhost].queueType))
+		arguments, unsupported = core.SplitArgumentsAt(feature.Floor, c.withType(arguments, &q))
 		return &entry.QueueDeclare{
 			Ref:        at(),
 			Name:       q.Name,
@@ -52,23 +52,42 @@ func (c *check) queue(q api.DefinedQueue) {
 			Arguments:  arguments,
 		}
 	})
-	// Without feature.IgnoredDeduplication, the argument was removed, and the queue would silently keep
-	// duplicates. Understudy's own export has such an argument only where it had no effect.
-	if i := slices.Index(unsupported, "x-message-deduplication"); i >= 0 && (c.skip || !c.plan.Restores) {
-		c.fault("queues: '%s': %s must be true or false, and a stream cannot deduplicate: correct or remove the argument", q.Name, unsupported[i])
-		unsupported = slices.Delete(unsupported, i, i+1)
+	report := c.ignore
+	if c.skip {
+		report = c.fault
 	}
-	if len(unsupported) > 0 && c.skip {
-		c.fault("queues: '%s': this queue type does not support %s", q.Name, strings.Join(unsupported, ", "))
+	if len(unsupported) > 0 {
+		report("queues: '%s': this queue type does not support %s", q.Name, strings.Join(unsupported, ", "))
 	}
+}
+
+// withType returns a queue's arguments with its type, unless that is classic by default. RabbitMQ ignores the field
+// "type", and exports "classic" in it for every plain queue. Obeying that would defeat the vhost's default, and the
+// application's declaration would fail.
+func (c *check) withType(arguments []byte, q *api.DefinedQueue) []byte {
+	kind := q.Type
+	byDefault := c.vhosts[q.Vhost].queueType
+	takesDefault := bool(q.Durable && !q.AutoDelete) && (byDefault == "quorum" || byDefault == "stream")
+	if takesDefault && (kind == "" || kind == "classic") {
+		kind = byDefault
+	}
+	arguments = KeepType(arguments, kind, "")
+	t, _ := message.ParseTable(arguments)
+	if named, ok := t.Get("x-queue-type"); ok && q.Type != "" && named != q.Type {
+		c.ignore("queues: '%s': the type is %v and not %s: the argument x-queue-type decides, or else the vhost's default",
+			q.Name, named, q.Type)
+	}
+	return arguments
 }
 
 func (c *check) declare(
 	section, vhost, name string, arguments map[string]json.RawMessage, exact api.Exact, make func([]byte) entry.Addressed,
 ) {
-	if key := section + "\x00" + vhost + "\x00" + session.CleanName(name); !c.seen[key] {
-		c.seen[key] = true
+	if key := section + "\x00" + vhost + "\x00" + session.CleanName(name); c.seen[key] == nil {
+		c.seen[key] = c.text
 		c.object(section, vhost, name, arguments, exact, make)
+	} else if !SameJSON(c.seen[key], c.text) {
+		c.ignore("%s: '%s' is listed again, and only its first entry counts", section, name)
 	}
 }
 
@@ -112,7 +131,7 @@ func (c *check) object(
 		kind := strings.TrimSuffix(section, "s") // the section's name already gives the kind
 		c.fault("%s: %s", section, strings.Replace(oneLine(err), kind+" name", "name", 1))
 	}
-	if err := w.refusal(c.have.Level, cmd); err != nil && !reserved(cmd) {
+	if err := w.refusal(cmd); err != nil && !reserved(cmd) {
 		c.fault("%s: '%s': %s", section, name, err)
 	}
 	if !c.sound(before) {
@@ -140,17 +159,16 @@ func KeepType(arguments []byte, kind, vhostDefault string) []byte {
 }
 
 // rehearse does the dry run for a vhost: it loads the existing objects into a scratch state
-// machine, and applies the file's commands. It removes objects that already exist from the plan.
+// machine, and applies the file's commands. It removes objects that already exist from the plan,
+// and reports those that differ from the file.
 func (c *check) rehearse(w *Within) {
 	have, _ := c.have.Vhost(w.Vhost)
-	there, all := have.names(), len(w.Objects)
-	w.Objects = slices.DeleteFunc(w.Objects, func(cmd entry.Addressed) bool { return there[called(cmd)] })
-	w.Present = all - len(w.Objects)
 	if len(w.Objects) == 0 {
 		return
 	}
-	r := newRehearsal(w.Vhost, c.have.Level)
-	for _, cmd := range present(have, c.have.Level) {
+	there := have.names()
+	r := newRehearsal(w.Vhost)
+	for _, cmd := range present(have) {
 		r.do(cmd)
 	}
 	if have.Limits.Vhost != "" {
@@ -158,16 +176,20 @@ func (c *check) rehearse(w *Within) {
 	}
 	w.Objects = slices.DeleteFunc(w.Objects, func(cmd entry.Addressed) bool {
 		text := r.do(cmd)
-		if x, ok := cmd.(*entry.QueueDeclare); ok && core.AsksForMessageGroups(x) && !feature.MessageGroups.In(c.have.Level) {
-			text = "message groups: " + tooNew // the state machine would ignore the argument, so only the session refuses it
+		exists := there[called(cmd)]
+		if exists {
+			w.Present++
 		}
-		if text == "" || (!c.skip && (reserved(cmd) || c.follows(w.Vhost, cmd))) {
-			return text != ""
-		}
-		c.faulty[w.Vhost+called(cmd)] = true
 		c.place = c.places[cmd]
-		c.fault("%s: %s", called(cmd), text)
-		return true
+		switch {
+		case text == "", reserved(cmd) && (exists || !c.skip):
+		case exists:
+			c.ignore("%s exists, and stays as it is: %s", called(cmd), text)
+		case c.skip || !c.follows(w.Vhost, cmd):
+			c.faulty[w.Vhost+called(cmd)] = true
+			c.fault("%s: %s", called(cmd), text)
+		}
+		return exists || text != ""
 	})
 }
 
@@ -223,7 +245,7 @@ func (v Vhost) names() map[string]bool {
 }
 
 // present returns the commands that recreate a vhost's existing objects.
-func present(have Vhost, level uint64) (cmds []entry.Addressed) {
+func present(have Vhost) (cmds []entry.Addressed) {
 	for _, x := range have.Exchanges {
 		cmds = append(cmds, &entry.ExchangeDeclare{
 			Ref:        at(),
@@ -236,7 +258,7 @@ func present(have Vhost, level uint64) (cmds []entry.Addressed) {
 		})
 	}
 	for _, q := range have.Queues {
-		arguments, _ := core.SplitArgumentsAt(level, q.Arguments)
+		arguments, _ := core.SplitArgumentsAt(feature.Floor, q.Arguments)
 		cmds = append(cmds, &entry.QueueDeclare{
 			Ref: at(), Name: q.Name, Durable: q.Durable, AutoDelete: q.AutoDelete, Generated: generated(q.Name), Arguments: arguments,
 		})
@@ -258,9 +280,9 @@ const (
 	rehearsalVhost = "rehearsal"
 )
 
-func newRehearsal(vhost string, level uint64) *rehearsal {
+func newRehearsal(vhost string) *rehearsal {
 	r := &rehearsal{machine: core.New(1)}
-	r.apply(0, &entry.LevelRaise{Level: uint8(level)})
+	r.apply(0, &entry.LevelRaise{Level: feature.Floor})
 	r.apply(0, &entry.NodeUp{Node: rehearsalNode, Nonce: 1})
 	r.apply(0, &entry.VhostCreate{ID: rehearsalVhost, Name: vhost})
 	for _, e := range r.apply(rehearsalNode, &entry.Attach{Vhost: vhost, Connection: rehearsalVhost}) {

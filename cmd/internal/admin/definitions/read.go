@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -97,6 +98,7 @@ type File struct {
 	places  map[string][]string          // the position of each entry, by section
 	texts   map[string][]json.RawMessage // the JSON of each entry, by section
 	faults  Faults                       // the errors found while reading
+	ignored Faults                       // the sections that have no effect
 	partly  map[string]bool              // the sections with unreadable entries
 	ours    bool                         // Understudy has exported one of the files
 	scanned int                          // bytes that countLines has read; this must grow linearly with the file
@@ -156,6 +158,7 @@ func (f *File) read(vhost string, s Source) error {
 	}
 	firstUser := len(f.Users)
 	firstParameter := len(f.Parameters)
+	firstPolicy := len(f.Policies)
 	firstExchange := len(f.Exchanges)
 	firstBinding := len(f.Bindings)
 	version := ""
@@ -188,23 +191,54 @@ func (f *File) read(vhost string, s Source) error {
 		case read != nil && string(value) != "null":
 			f.partly[name] = true
 			f.faults.add("%s: %s must be a list", place(begin), name)
-		case read != nil, vhost != "" && name == "metadata", vhost != "" && name == "limits": // RabbitMQ 4 exports these for one vhost
+		case read != nil:
+		case vhost != "" && (name == "metadata" || name == "limits"): // RabbitMQ 4 exports these for one vhost
+			if !saysNothing(value) {
+				f.ignored.add("%s: %s: an import into one vhost does not read this section", place(begin), name)
+			}
 		case value[0] == '{' && string(value) != "{}", value[0] == '[' && string(value) != "[]":
 			f.faults.add("%s: %s: unknown section", place(begin), name)
 		}
 	}
 	f.nameOldHashes(firstUser)
 	f.ours = f.ours || ours
+	if ours && !feature.CheckedPolicyKeys.In(uint64(max(level, 0))) {
+		f.markOldPolicies(firstPolicy, firstParameter)
+	}
 	if ours && !hasLevel {
 		f.upgradeBridges(vhost, firstParameter)
 	}
-	if ours && !feature.RabbitMQHashing.In(uint64(max(level, 0))) {
+	if ours && core.ExportedWithOldHashing(uint64(max(level, 0))) {
 		f.keepOldHashing(firstExchange)
 	}
 	if !ours && !s.Configured {
 		f.guessBindingOrder(firstBinding, version)
 	}
 	return nil
+}
+
+// markOldPolicies marks the policies with unknown keys from the given indexes on, as a later version's export would.
+// Otherwise that export could no longer be imported.
+func (f *File) markOldPolicies(firstPolicy, firstParameter int) {
+	for i := firstPolicy; i < len(f.Policies); i++ {
+		if p := &f.Policies[i]; p.Exact == nil && unknownKeys(p.NewPolicy) != nil {
+			p.Exact = &api.Exact{Legacy: true}
+			f.texts["policies"][i] = jsontext.Marshal(p)
+		}
+	}
+	for i := firstParameter; i < len(f.Parameters); i++ {
+		p, policy := &f.Parameters[i], api.NewPolicy{}
+		isPolicy := p.Component == api.ComponentOperatorPolicy && json.Unmarshal(p.Value, &policy) == nil
+		if isPolicy && p.Exact == nil && unknownKeys(policy) != nil {
+			p.Exact = &api.Exact{Legacy: true}
+			f.texts["parameters"][i] = jsontext.Marshal(p)
+		}
+	}
+}
+
+// hasLimits reports whether the file has vhosts' limits as parameters. RabbitMQ's export repeats them in the vhosts.
+func (f *File) hasLimits() bool {
+	return slices.ContainsFunc(f.Parameters, func(p api.Parameter) bool { return p.Component == api.ComponentLimits })
 }
 
 // nameOldHashes sets the algorithm of the MD5 hashes among the users from first on. Exports before

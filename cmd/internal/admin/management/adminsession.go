@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"sync"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -19,6 +20,9 @@ const (
 	adminSessionName = "admin API"
 	adminChannel     = 1
 )
+
+// isAdminSession reports whether a connection name is one of the admin API's. A republishing adds to it.
+func isAdminSession(connection string) bool { return strings.HasPrefix(connection, adminSessionName) }
 
 // adminSession is a broker session for a caller of the admin API. The same rules apply to it as to
 // an AMQP client's session.
@@ -60,9 +64,14 @@ func (t *adminSession) Ending() bool {
 // adminSession opens a session and its channel for a user. The caller must End the session. Errors
 // are those of package api.
 func (c *Cluster) adminSession(ctx context.Context, user, vhost string) (*adminSession, error) {
+	return c.adminSessionAs(ctx, user, vhost, adminSessionName)
+}
+
+// adminSessionAs is adminSession with a connection name, which must begin with adminSessionName.
+func (c *Cluster) adminSessionAs(ctx context.Context, user, vhost, name string) (*adminSession, error) {
 	t := &adminSession{wake: task.NewSignal()}
 	return c.begin(ctx, t, session.Attach{
-		Vhost: vhost, User: user, Connection: adminSessionName, Own: api.IsLocal(ctx),
+		Vhost: vhost, User: user, Connection: name, Own: api.IsLocal(ctx),
 		Lease: auth.NewLease(auth.FromContext(ctx)),
 	})
 }

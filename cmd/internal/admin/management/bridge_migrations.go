@@ -9,7 +9,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // MigrationParameter returns the hidden parameter that defines a vhost's migration, or the zero Bridge.
@@ -22,15 +21,15 @@ func (c *Cluster) MigrationParameter(ctx context.Context, vhost string) (bridge.
 // StoreMigration sets the parameter that defines a vhost's migration. Its owner defaults to the caller.
 func (c *Cluster) StoreMigration(ctx context.Context, by, mode string, b bridge.Bridge) error {
 	c = c.For(ctx)
+	acting := accounts.ActingUser(ctx, by)
 	cmd := &entry.VhostParameter{
 		Vhost: b.Vhost, Component: bridge.ComponentMigration, Name: bridge.MigrationName,
-		Value: b.Value, User: cmp.Or(b.User, accounts.ActingUser(ctx, by)),
+		Value: b.Value, User: cmp.Or(b.User, acting),
 	}
 	if len(b.Value) > parameterBytesMax {
 		return fmt.Errorf("the migration's definition has %d bytes, at most %d are allowed", len(b.Value), parameterBytesMax)
 	}
-	if err := cmp.Or(checkBridgeOwner(cmd.User, cmd.Component, cmd.Name, nil),
-		c.readableIn(feature.UnchangedMoves.Level(), b.Vhost)); err != nil {
+	if err := checkBridgeOwner(cmd.User, cmd.Component, cmd.Name, nil); err != nil {
 		return err
 	}
 	defer c.o.Bridges.Look()

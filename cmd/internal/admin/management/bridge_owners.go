@@ -3,15 +3,17 @@ package management
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/accounts"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A bridge has the rights of the user who last changed what it does. Parameters record that user.
@@ -30,14 +32,24 @@ func (c *Cluster) storedParameter(cmd *entry.VhostParameter, value string) (stor
 }
 
 func (c *Cluster) ownerExists(owner string) bool {
-	_, known := c.accounts.LocalOwner(owner)
-	return known || owner == identity.NodeOwner
+	return c.accounts.HasUser(accounts.OwnerName(owner)) || owner == identity.NodeOwner
+}
+
+var ownsParameter = groups.NewQuery("owns-parameter", func(m *core.Machine, user string) bool {
+	return slices.ContainsFunc(m.AllVhostParameters(), func(p core.VhostParameterInfo) bool { return accounts.OwnerName(p.User) == user })
+})
+
+// OwnsBridges reports whether a local user owns a part of a bridge's definition, or a group does not say.
+func (c *Cluster) OwnsBridges(ctx context.Context, user string) bool {
+	c.groups.Synchronize(ctx, c.groups.Data())
+	answers, failed := ownsParameter.AskEach(ctx, c.groups, c.groups.Data(), user)
+	return len(failed) > 0 || slices.Contains(slices.Collect(maps.Values(answers)), true)
 }
 
 // policyAuthor returns the commands that update the hidden parameter which records who set a
 // federating policy, to match the policy change cmd.
 func (c *Cluster) policyAuthor(by string, cmd *entry.PolicySet) []entry.Command {
-	if cmd.Operator || !feature.PolicyAuthors.In(ask(c, cmd.Vhost, levelOf, struct{}{})) {
+	if cmd.Operator {
 		return nil
 	}
 	p := core.PolicyInfo{Pattern: cmd.Pattern, ApplyTo: cmd.ApplyTo, Priority: cmd.Priority, Definition: cmd.Definition}

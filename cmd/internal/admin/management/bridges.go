@@ -17,7 +17,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // vhostParameters lists the parameters that users have set, each with its current value.
@@ -64,7 +63,7 @@ func (c *Cluster) setOwnedParameter(ctx context.Context, by, owner, component, v
 		if err := checkBridgeOwner(cmd.User, component, name, value); err != nil {
 			return err
 		}
-		if err := c.readableIn(feature.Parameters.Level(), vhost); err != nil {
+		if err := c.Err(); err != nil { // the stored value is unknown
 			return err
 		}
 		if text.Len() > parameterBytesMax {

@@ -12,7 +12,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontable"
-	"github.com/understudy-mq/understudy/session/auth"
 )
 
 // ownConnections lists this node's clients.
@@ -82,24 +81,8 @@ func (c *Cluster) CloseConnection(ctx context.Context, name, reason string) (boo
 // CloseConnectionsOf closes a user's connections on every node, with reply code 320. A principal
 // other than "" selects one of several users with that name.
 func (c *Cluster) CloseConnectionsOf(ctx context.Context, user, principal, reason string) error {
-	if principal != "" {
-		named := slices.DeleteFunc(c.Connections(ctx), func(x api.Connection) bool { return x.User != user })
-		other := func(x api.Connection) bool { return auth.Principal(x.User, x.Owner) != principal }
-		if slices.ContainsFunc(named, other) { // nodes of earlier releases would ignore the principal
-			return c.closeEach(ctx, slices.DeleteFunc(named, other), reason)
-		}
-	}
 	request := closeRequest{Name: user, Principal: principal, Reason: reason}
 	return c.checkAllAnswered(len(groups.CallRunning(ctx, c.groups, closeUserMethod, request)))
-}
-
-func (c *Cluster) closeEach(ctx context.Context, list []api.Connection, reason string) error {
-	for _, x := range list {
-		if _, err := c.CloseConnection(ctx, x.Name, reason); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // closeOwnConnectionsOf closes a user's connections to this node.

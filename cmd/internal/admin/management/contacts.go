@@ -2,7 +2,6 @@ package management
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"maps"
 	"slices"
@@ -81,7 +80,8 @@ func (c *Contacts) openQuestions() (open []chan struct{}) {
 func (c *Contacts) updateContact(id uint64, x *contact) {
 	var report *health.Report
 	err := panics.Try(c.log, panics.Task, func() (err error) {
-		if report, err = c.askReport(id); err == nil {
+		ctx := context.Background() // a call also ends when the node stops
+		if report, err = healthMethod.Call(ctx, c.groups.Peers(), id, peer.None{}); err == nil {
 			c.link.AdoptFences(report.Fenced)
 		}
 		return err
@@ -94,30 +94,6 @@ func (c *Contacts) updateContact(id uint64, x *contact) {
 	}
 	close(x.asking)
 	x.asking = nil
-}
-
-// askReport requests a member's health report. An older release has none, so the report is then
-// built from requests that it does support.
-func (c *Contacts) askReport(id uint64) (*health.Report, error) {
-	ctx := context.Background() // a call also ends when the node stops
-	report, err := healthMethod.Call(ctx, c.groups.Peers(), id, peer.None{})
-	if !errors.Is(err, peer.ErrUnknownMethod) {
-		return report, err
-	}
-	row, err := nodeMethod.Call(ctx, c.groups.Peers(), id, peer.None{})
-	if err != nil {
-		return nil, err
-	}
-	findings, err := problemsMethod.Call(ctx, c.groups.Peers(), id, peer.None{})
-	if err != nil && !errors.Is(err, peer.ErrUnknownMethod) {
-		return nil, err
-	}
-	return &health.Report{
-		At:       time.Now().Add(c.groups.Node().Clocks()[id].Ahead).UnixMilli(),
-		Version:  row.Version(),
-		NotReady: row.NotReady,
-		Findings: findings,
-	}, nil
 }
 
 // Down returns how long a member has not answered this node, or 0. A member that was excluded for a

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -64,23 +63,6 @@ func (c *Cluster) notApplied(group uint64) error {
 	}
 	return api.Unavailable{Err: fmt.Errorf("group %d did not apply the change within %v: it may still be applied, so check before retrying",
 		group, controlTimeout)}
-}
-
-// readableIn returns an error if a vhost's group is below the needed feature level.
-func (c *Cluster) readableIn(needs uint64, vhost string) error {
-	level := ask(c, vhost, levelOf, struct{}{})
-	return cmp.Or(c.Err(), api.CheckLevel(needs, level))
-}
-
-// lowestLevel returns the lowest feature level among the groups that this node has heard of.
-func (c *Cluster) lowestLevel() uint64 {
-	level := uint64(math.MaxUint64)
-	for _, g := range c.groups.All() {
-		if c.groups.Known(g) {
-			level = min(level, c.groups.Level(g))
-		}
-	}
-	return level
 }
 
 func noVhost(vhost string) error {

@@ -148,7 +148,10 @@ func (c *Cluster) ImportDefinitions(
 	for i := range plan.Within {
 		(&preview{Cluster: c}).dropUnchanged(&plan.Within[i])
 	}
-	if err := cmp.Or(c.Err(), checkBridgeOwners(ctx, by, &plan)); err != nil {
+	if err := c.Err(); err != nil {
+		return nil, err
+	}
+	if err := errors.Join(checkBridgeOwners(ctx, by, &plan), c.checkLockout(ctx, &plan)); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, importTimeout)
@@ -158,7 +161,16 @@ func (c *Cluster) ImportDefinitions(
 	}
 	text := fmt.Sprintf("%d users, %d vhosts, %d entries skipped", len(plan.Users), len(plan.Vhosts), len(plan.LeftOut))
 	c.audit.Keep(audit.Event{Event: "definitions_imported", By: by, Vhost: vhost, Text: text})
-	return plan.LeftOut, nil
+	return append(plan.LeftOut, plan.Ignored...), nil
+}
+
+// checkLockout refuses an import that would leave no administrator.
+func (c *Cluster) checkLockout(ctx context.Context, p *definitions.Plan) error {
+	changes := make([]api.NewUser, len(p.Users))
+	for i, u := range p.Users {
+		changes[i] = u.NewUser
+	}
+	return c.accounts.CheckLockout(ctx, changes...)
 }
 
 // definitionState returns the rules and the current state against which an import is validated.
@@ -171,12 +183,14 @@ func (c *Cluster) definitionState() definitions.State {
 	}
 	checkGlobal := state.CheckGlobal
 	state.CheckGlobal = func(p api.GlobalParameter) error {
-		return cmp.Or(checkGlobal(p), c.checkGlobal(p.Name, p.Value))
+		if err := checkGlobal(p); err != nil {
+			return err
+		}
+		return c.checkGlobal(p.Name, p.Value)
 	}
 	for _, u := range c.accounts.Users() {
 		state.Users = append(state.Users, u.Name)
 	}
-	state.Level = min(state.Level, c.lowestLevel())
 	return state
 }
 
@@ -216,6 +230,9 @@ func (c *Cluster) applyPlan(ctx context.Context, by string, p *definitions.Plan)
 }
 
 func (c *Cluster) applyToCluster(ctx context.Context, by string, p *definitions.Plan) error {
+	// The caller comes last, because it may give up its tag only once its successor exists.
+	last := map[string]int{by: 1}
+	slices.SortStableFunc(p.Users, func(a, b api.DefinedUser) int { return last[a.Name] - last[b.Name] })
 	for _, u := range p.Users {
 		if u.Password == nil && u.PasswordHash == nil && !c.accounts.HasUser(u.Name) {
 			u.PasswordHash = new(string) // a user who logs in with a certificate has no password
@@ -339,6 +356,5 @@ func DefinitionRules() definitions.State {
 			}
 			return err
 		},
-		Level: entry.Level,
 	}
 }

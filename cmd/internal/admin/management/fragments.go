@@ -13,7 +13,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
@@ -101,7 +100,7 @@ func addExchange(sum, x *core.ExchangeInfo) {
 }
 
 // asFragment returns a queue's counts and limits in one fragment as a list of one row. The list is
-// empty if they come from a node of an earlier version.
+// empty if the replica does not have the vhost as a fragment.
 func (q *detailedQueue) asFragment() []api.QueueFragment {
 	if q.Share == nil {
 		return []api.QueueFragment{}
@@ -233,7 +232,7 @@ func fragmentCount(now core.RegisteredVhost, v api.NewVhost) (int, error) {
 // placeFragments chooses the groups of a new vhost's fragments: those of its placement rule that
 // have the fewest vhosts. With grow it adds the groups that the rule lacks.
 func (c *Cluster) placeFragments(ctx context.Context, vhost string, n int, grow bool) (entry.Fragments, error) {
-	if err := cmp.Or(c.groups.ReadOnly(), api.CheckLevel(feature.Fragments.Level(), c.groups.Level(0))); err != nil {
+	if err := c.groups.ReadOnly(); err != nil {
 		return "", fmt.Errorf("fragments: %w", err)
 	}
 	rule, total := c.o.Mover.RuleOf(vhost)
@@ -257,13 +256,6 @@ func (c *Cluster) placeFragments(ctx context.Context, vhost string, n int, grow 
 		return "", api.Unavailable{
 			Err: fmt.Errorf("%d fragments need %d groups, and only %d of rule %s serve: start the nodes that are down",
 				n, n, len(ids), rule),
-		}
-	}
-	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
-	defer cancel()
-	for _, id := range ids[:n] { // a group that was just added may not have the level yet
-		if c.groups.Await(ctx, id, func() bool { return feature.Fragments.In(c.groups.Level(id)) }) != nil {
-			return "", fmt.Errorf("fragments: %w", api.CheckLevel(feature.Fragments.Level(), 0))
 		}
 	}
 	return entry.FragmentsIn(ids[:n]...), nil

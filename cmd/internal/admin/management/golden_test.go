@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/golden"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/weblogin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/occupancy"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
+	"github.com/understudy-mq/understudy/internal/testing/golden"
 )
 
 // releasedRequest is the type into which earlier releases decode all of this package's requests.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/linkmode"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/nodespeed"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -116,6 +117,7 @@ func (h *Health) Protection(ctx context.Context) api.Protection {
 		SynchronousSince: h.o.Link.SynchronousSince,
 		Connections:      func(standby string) *api.PlanConnections { return h.o.Link.Connections(ctx, standby) },
 	}
+	survey.Unforced = func(standby string) bool { return h.o.Link.Unforced(standby) && linkmode.Weak(survey.Modes) == "" }
 	f := h.facts()
 	f.Now = time.Now()
 	return health.Protection(f, survey)
@@ -146,12 +148,6 @@ func (h *Health) ownReport() *health.Report {
 	return r
 }
 
-// lastProblems returns the latest problems, for members of releases that predate health reports.
-func (h *Health) lastProblems() []api.Problem {
-	v, _ := h.assessment.get()
-	return orEmpty(v.Problems)
-}
-
 // Forget makes all nodes stop retaining the log for a standby or backup that is not connected.
 // Errors: api.Conflict, api.NotFound, and api.Unavailable if a node could not be told.
 func (h *Health) Forget(ctx context.Context, name string) error {
@@ -164,8 +160,8 @@ func (h *Health) Forget(ctx context.Context, name string) error {
 	answers, failed := forgetMethod.CallAll(ctx, h.o.Groups.Peers(), members, forgetRequest{Name: name})
 	for _, id := range members {
 		if failed[id] != nil {
-			return api.Unavailable{Err: fmt.Errorf("%s is unreachable or runs an older release, and may still retain the log for %s: "+
-				"repeat this once it is back or upgraded", api.NodeName(id), name)}
+			return api.Unavailable{Err: fmt.Errorf("%s is unreachable, and may still retain the log for %s: repeat this once it is back",
+				api.NodeName(id), name)}
 		}
 	}
 	if !slices.Contains(slices.Collect(maps.Values(answers)), true) {

@@ -33,11 +33,14 @@ type Link interface {
 	// has confirmed that it is fenced.
 	ConfirmedFences() []string
 	AdoptFences(addresses []string)
-	// These four supply a health.Survey.
+	// These five supply a health.Survey.
+	Unforced(standby string) bool
 	Roster() []api.LinkSite
 	Modes(ctx context.Context) []api.VhostMode
 	SynchronousSince(standby string) map[string]time.Time
 	Connections(ctx context.Context, standby string) *api.PlanConnections
+	// ChangeMode runs a change that may weaken a replication mode, or returns why that is unsafe now.
+	ChangeMode(ctx context.Context, change func() error) error
 	// Forget stops retaining the log for a standby or backup, and reports whether it was retained.
 	Forget(name string) bool
 }
@@ -90,11 +93,19 @@ func (h *Health) facts() *health.Facts {
 	if h.o.Unapplied != nil {
 		f.Unapplied = h.o.Unapplied()
 	}
+	summaries := map[uint64]map[string]string{}
+	for _, m := range f.Members {
+		if m.Report != nil && !m.Failed {
+			summaries[m.ID] = m.Report.Settings
+		}
+	}
+	f.Unapplied = slices.Concat(f.Unapplied, h.o.Settings.NotInForce(summaries))
 	for _, g := range h.o.Groups.All() {
 		h.o.Groups.TryView(g, func(m *core.Machine) {
 			f.Work[g] = m.Work()
 			f.Loops = append(f.Loops, m.Loops()...)
 			f.Paused = append(f.Paused, m.PausedQueues()...)
+			f.Stranded = append(f.Stranded, m.StrandedLetters()...)
 			f.Conflicts = append(f.Conflicts, m.SessionConflicts()...)
 			f.Ignored = append(f.Ignored, m.IgnoredArguments()...)
 		})

@@ -90,7 +90,7 @@ type Options struct {
 	Relocator  *relocate.Service
 	Timeline   *timeline.Service
 	Broker     *session.Broker
-	Reports    session.ReportsGuard
+	Reports    session.Reports
 	Clients    *amqp.Server
 	Fragments  *fragments.Service
 	Bridges    *bridge.Supervisor
@@ -174,8 +174,8 @@ func New(o Options) *Cluster {
 func (c *Cluster) Tasks() []task.Task {
 	return []task.Task{
 		task.Once("samples of queues", panics.Task, c.sampleQueues),
+		c.revokeTask(),
 		task.Once("history", panics.Task, c.keepHistory),
-		task.Once("clocks of older nodes", panics.Task, c.estimateClocks),
 		task.Every("health", assessEvery, func(ctx context.Context) { c.Health.Status(ctx) }),
 	}
 }

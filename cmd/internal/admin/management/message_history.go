@@ -1,7 +1,6 @@
 package management
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,13 +14,17 @@ import (
 )
 
 // FindMessages searches a vhost's message history. A user without the administrator's tag sees only
-// the queues that the user may read. progress may be nil.
+// the queues that the user may read, and the content only of messages that are still there. progress
+// may be nil.
 func (c *Cluster) FindMessages(
 	ctx context.Context, user, vhost string, s api.MessageSearch, progress func(string),
 ) (api.MessageHistory, error) {
 	resolved, err := timeline.Resolve(s)
 	r := timeline.Request{MessageSearch: resolved, Vhost: vhost, Progress: progress}
-	if err := cmp.Or(err, c.restrict(ctx, user, &r)); err != nil {
+	if err != nil {
+		return api.MessageHistory{}, err
+	}
+	if err := c.restrict(ctx, user, &r); err != nil {
 		return api.MessageHistory{}, err
 	}
 	r.QueueExists = r.Queue != "" && c.For(ctx).hasQueue(vhost, r.Queue) // after a failed read the search finds out
@@ -33,9 +36,6 @@ func (c *Cluster) FindMessages(
 	}
 	if err != nil {
 		return api.MessageHistory{}, err
-	}
-	if r.MayRead == nil && len(result.Messages) > 0 {
-		nameClients(result.Messages, c.Connections(ctx))
 	}
 	return WithBodies(result), nil
 }
@@ -55,13 +55,21 @@ func (c *Cluster) restrict(ctx context.Context, user string, r *timeline.Request
 			return api.Forbidden{Err: errors.New(refusal)}
 		}
 	}
-	if r.ClientID != "" {
-		return api.Forbidden{Err: errors.New("only an administrator may search by client id, because a client's own queues are exclusive")}
-	}
-	if strings.Contains(r.Outcome, "unroutable") {
-		return api.Forbidden{Err: errors.New("only an administrator may search for unroutable messages, because they are in no queue")}
+	switch {
+	case r.ClientID != "":
+		return onlyAdministrators("search by client id, because a client's own queues are exclusive")
+	case strings.Contains(r.Outcome, "unroutable"):
+		return onlyAdministrators("search for unroutable messages, because they are in no queue")
+	case r.Header != "":
+		return onlyAdministrators("search by a header, because a match reveals content that may have left its queue")
+	case r.Destinations:
+		return onlyAdministrators("republish messages")
 	}
 	return nil
+}
+
+func onlyAdministrators(action string) error {
+	return api.Forbidden{Err: errors.New("only an administrator may " + action)}
 }
 
 // awaitStandbyOf keeps the bodies of a vhost with synchronous replication from a reader until the
@@ -88,22 +96,4 @@ func WithBodies(r timeline.Result) api.MessageHistory {
 		}
 	}
 	return r.MessageHistory
-}
-
-// nameClients adds the names that open connections have given themselves, which the log does not
-// have.
-func nameClients(found []api.FoundMessage, open []api.Connection) {
-	byName := map[string]*api.Connection{}
-	for i := range open {
-		byName[open[i].Name] = &open[i]
-	}
-	for i := range found {
-		for _, events := range [][]api.MessageEvent{found[i].Events, found[i].Now} {
-			for k, e := range events {
-				if x := byName[e.Connection]; x != nil && x.User == e.User && x.ConnectedAt <= e.Time {
-					events[k].Client = x.UserProvidedName
-				}
-			}
-		}
-	}
 }

@@ -326,8 +326,8 @@ func recordOf(intake *session.Intake, exchange string, p api.PublishMessage) (re
 // encodeProperties encodes message properties as an AMQP 0-9-1 property list.
 func encodeProperties(p api.MessageProperties) ([]byte, error) {
 	var x message.Properties
-	if err := errors.Join(setTexts(&x, p), setOctet(&x, message.PropDeliveryMode, p.DeliveryMode, &x.DeliveryMode),
-		setOctet(&x, message.PropPriority, p.Priority, &x.Priority)); err != nil {
+	if err := errors.Join(setTexts(&x, p), setOctet(&x, "delivery_mode", message.PropDeliveryMode, p.DeliveryMode, &x.DeliveryMode),
+		setOctet(&x, "priority", message.PropPriority, p.Priority, &x.Priority)); err != nil {
 		return nil, err
 	}
 	if p.Timestamp != nil {
@@ -360,7 +360,7 @@ func setTexts(x *message.Properties, p api.MessageProperties) error {
 			continue
 		}
 		if len(*text.from) > math.MaxUint8 {
-			return fmt.Errorf("a property has %d bytes, at most %d are allowed", len(*text.from), math.MaxUint8)
+			return fmt.Errorf("the property %.20q… has %d bytes, at most %d are allowed", *text.from, len(*text.from), math.MaxUint8)
 		}
 		*text.to = *text.from
 		x.Set |= text.property
@@ -368,12 +368,12 @@ func setTexts(x *message.Properties, p api.MessageProperties) error {
 	return nil
 }
 
-func setOctet(x *message.Properties, property message.Property, from *api.Int, to *uint8) error {
+func setOctet(x *message.Properties, name string, property message.Property, from *api.Int, to *uint8) error {
 	if from == nil {
 		return nil
 	}
 	if *from < 0 || *from > math.MaxUint8 {
-		return fmt.Errorf("%d must be from 0 to %d", *from, math.MaxUint8)
+		return fmt.Errorf("%s is %d, and must be from 0 to %d", name, *from, math.MaxUint8)
 	}
 	*to = uint8(*from)
 	x.Set |= property

@@ -25,7 +25,7 @@ func (c *Cluster) eachReportedChannel(visit func(*core.ChannelInfo)) {
 	for _, s := range c.groups.Statuses()[1:] {
 		reports := c.reportsOn(&s)
 		eachLocal(c, p, s.Group, (*core.Machine).Channels, func(h *core.ChannelInfo) {
-			if reports(h.Session.Node) && h.Session.Connection != adminSessionName {
+			if reports(h.Session.Node) && !isAdminSession(h.Session.Connection) {
 				visit(h)
 			}
 		})
@@ -70,5 +70,6 @@ func (c *Cluster) clusterName() string {
 			c.tally.clusterName = ""
 		}
 	})
-	return cmp.Or(c.tally.clusterName, c.o.Node.ClusterID())
+	id := c.o.Node.ClusterID()
+	return cmp.Or(c.tally.clusterName, id)
 }

@@ -44,7 +44,7 @@ func TestDeadLettersAreCountedAndSentBackWhereTheyDied(t *testing.T) {
 		{"POST", move, `{"to":"other"}`, 200, `{"messages":4,`},
 		{"GET", "/api/queues/%2F/dead", "", 200, `"messages":0,"messages_ready":`},
 		// Invalid requests.
-		{"POST", move, `{}`, 400, "give either back=true or to=QUEUE, and not both"},
+		{"POST", move, `{}`, 400, "give exactly one of back=true, to=QUEUE and purge=true"},
 		{"POST", move, `{"to":"none"}`, 404, "no queue 'none'"},
 		{"POST", move, `{"to":"dead"}`, 400, "they are already in that queue"},
 		{"POST", move, `{"two":"dead"}`, 400, "two"},

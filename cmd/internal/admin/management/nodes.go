@@ -31,10 +31,10 @@ func (c *Cluster) Nodes(ctx context.Context) []api.Node {
 		row, ok := answers[m.ID]
 		if !ok {
 			row = api.Node{Name: api.NodeName(m.ID), Type: "disc", OSPid: "0", RatesMode: ratesMode, Partitions: []string{}}
+			row.EnabledPlugins = []string{}
 			row.MemAlarm = slices.Contains(m.Alarms, "memory")
 			row.DiskFreeAlarm = slices.Contains(m.Alarms, "disk")
 		}
-		row.EnabledPlugins = orEmpty(row.EnabledPlugins) // nodes of older releases omit the list
 		row.Outdated = reads[m.ID] < slices.Max(slices.Collect(maps.Values(reads)))
 		rows = append(rows, row)
 	}
@@ -44,10 +44,10 @@ func (c *Cluster) Nodes(ctx context.Context) []api.Node {
 // reads returns the feature level that each member supports, or 0 if it has not reported one.
 func (c *Cluster) reads(members []api.Member) map[uint64]uint64 {
 	told := map[uint64]uint64{}
-	for _, m := range members {
-		told[m.ID] = 0
-	}
 	c.groups.View(groups.System, func(m *core.Machine) {
+		for _, member := range members { // one that has not reported must support the cluster's level
+			told[member.ID] = m.Level()
+		}
 		for _, a := range m.Addresses() {
 			if _, member := told[a.Node]; member {
 				told[a.Node] = a.Level

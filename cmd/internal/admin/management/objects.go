@@ -182,8 +182,8 @@ func propertiesKeyOf(key string, arguments []byte) string {
 	return api.PropertiesKey(key, base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, uint32(hash))))
 }
 
-// uniqueKeyOf returns a properties key that no other binding shares. Earlier releases listed this
-// key, so requests may still use it.
+// uniqueKeyOf returns a properties key that no other binding shares. A request may use it in place
+// of the listed key.
 func uniqueKeyOf(key string, arguments []byte) string {
 	if len(arguments) == 0 {
 		return api.PropertiesKey(key, "")

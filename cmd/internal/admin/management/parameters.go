@@ -14,10 +14,10 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/linkmode"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // parameterBytesMax bounds a global parameter's value.
@@ -45,15 +45,32 @@ func (c *Cluster) SetGlobalParameter(ctx context.Context, by, name string, value
 	if err != nil {
 		return err
 	}
+	if name == api.ModeParameter && text != c.groups.Parameter(name) {
+		return c.o.Link.ChangeMode(ctx, func() error { return c.storeGlobal(ctx, by, name, text) })
+	}
+	if name == api.RulesParameter {
+		changes, _ := config.ParseRules(value) // it has been checked
+		text = string(c.o.Settings.WithStoredRules(changes))
+	}
+	return c.storeGlobal(ctx, by, name, text)
+}
+
+// storeGlobal stores a valid parameter, and returns once the groups that need it have it.
+func (c *Cluster) storeGlobal(ctx context.Context, by, name, text string) error {
 	event := "parameter_set"
 	if text == "" {
 		event = "parameter_cleared"
 	}
-	err = c.accounts.SetParameter(ctx, audit.Event{Event: event, By: by, Text: name}, entry.Parameter{Name: name, Value: text})
-	if err != nil || name != api.ModeParameter {
+	err := c.accounts.SetParameter(ctx, audit.Event{Event: event, By: by, Text: name}, entry.Parameter{Name: name, Value: text})
+	switch {
+	case err != nil:
 		return err
+	case name == api.ModeParameter:
+		err = linkmode.Spread(ctx, c.groups, c.groups.Data())
+	case name == api.RulesParameter:
+		err = c.o.Settings.SpreadRules(ctx)
 	}
-	if err := linkmode.Spread(ctx, c.groups, c.groups.Data()); err != nil {
+	if err != nil {
 		return api.Unavailable{Err: err}
 	}
 	return nil
@@ -102,23 +119,17 @@ func (c *Cluster) checkGlobal(name string, value json.RawMessage) error {
 		return c.o.Mover.CheckRules(value)
 	}
 	if name == api.ModeParameter && value != nil {
-		if _, err := linkmode.Parse(value); err != nil {
+		_, err := linkmode.Parse(value)
+		return err
+	}
+	if name == api.RulesParameter {
+		rules, err := config.ParseRules(value)
+		if err != nil {
 			return err
 		}
-		return api.CheckLevel(feature.ClusterReplicationMode.Level(), c.groups.Level(groups.System))
+		return rules.Check()
 	}
 	return c.accounts.CheckRules(name, value)
-}
-
-// checkTracing refuses to turn a firehose on while a group's feature level is too low for it.
-func (c *Cluster) checkTracing(on bool) error {
-	if !on {
-		return nil
-	}
-	if err := api.CheckLevel(feature.BrokerReports.Level(), c.lowestLevel()); err != nil {
-		return fmt.Errorf("tracing: %w", err)
-	}
-	return nil
 }
 
 // setTracing turns a vhost's firehose on or off, if the request asks for that.

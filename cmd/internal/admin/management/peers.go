@@ -35,7 +35,7 @@ func (c *Cluster) servePeers(r *peer.Router) {
 	connectionsMethod.Serve(r, withoutRequest(c.ownConnections))
 	attemptsMethod.Serve(r, withoutRequest(c.o.Logins.Attempts))
 	usersMethod.Serve(r, withoutRequest(c.clients.Users))
-	problemsMethod.Serve(r, withoutRequest(c.Health.lastProblems))
+	problemsMethod.Serve(r, func(peer.None) []api.Problem { return nil }) // no supported peer asks
 	healthMethod.Serve(r, withoutRequest(c.Health.ownReport))
 	shovelsMethod.Serve(r, withoutRequest(c.ownShovels))
 	linksMethod.Serve(r, withoutRequest(c.ownFederationLinks))

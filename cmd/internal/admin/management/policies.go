@@ -64,9 +64,6 @@ func (c *Cluster) SetPolicy(ctx context.Context, by string, operator bool, vhost
 	if err != nil {
 		return err
 	}
-	if unknown := core.UnknownPolicyKeys(cmd.Definition); len(unknown) > 0 {
-		return fmt.Errorf("validation failed: policy '%s': %q are not recognised policy settings", name, unknown)
-	}
 	return c.setPolicy(ctx, by, cmd)
 }
 
@@ -75,25 +72,44 @@ func (c *Cluster) setPolicy(ctx context.Context, by string, cmd *entry.PolicySet
 		return noVhost(cmd.Vhost)
 	}
 	author := c.policyAuthor(accounts.ActingUser(ctx, by), cmd)
-	if err := cmp.Or(c.readableIn(core.PolicyLevel(cmd), cmd.Vhost), checkPolicyAuthor(author)); err != nil {
+	if err := cmp.Or(c.Err(), checkPolicyAuthor(author)); err != nil {
 		return err
 	}
 	what := audit.Event{Event: policyEvent("policy_set", cmd.Operator), By: by, Vhost: cmd.Vhost, Text: cmd.Name}
-	return c.recorded(ctx, what, cmd, func(c *Cluster) bool {
+	isSet := func(c *Cluster) bool {
 		p, ok := c.policy(cmd.Operator, cmd.Vhost, cmd.Name)
 		return ok && p.Pattern == cmd.Pattern && p.ApplyTo == cmd.ApplyTo && p.Priority == cmd.Priority &&
 			bytes.Equal(p.Definition, cmd.Definition) && c.authorRecorded(author)
-	}, author...)
+	}
+	return c.changePolicy(ctx, cmd, func() error { return c.recorded(ctx, what, cmd, isSet, author...) })
+}
+
+// changePolicy runs the change of a policy. If that may weaken a replication mode, the standby is told first.
+func (c *Cluster) changePolicy(ctx context.Context, to *entry.PolicySet, change func() error) error {
+	old, _ := c.policy(to.Operator, to.Vhost, to.Name)
+	v, _ := c.accounts.Vhost(to.Vhost)
+	displaces := core.SetsMode(to.Definition) && c.hasModePolicy(v) // even a synchronous one can take the place of a stricter one
+	if err := c.Err(); err != nil {
+		return err
+	}
+	same := old.Pattern == to.Pattern && old.ApplyTo == to.ApplyTo && old.Priority == to.Priority &&
+		bytes.Equal(old.Definition, to.Definition)
+	if !same && (core.SetsMode(old.Definition) || core.MayWeakenMode(to.Definition) || displaces) {
+		return c.o.Link.ChangeMode(ctx, change)
+	}
+	return change()
 }
 
 // DeletePolicy deletes a policy. It is not an error if the policy does not exist.
 func (c *Cluster) DeletePolicy(ctx context.Context, by string, operator bool, vhost, name string) error {
 	cmd := &entry.PolicyDelete{Vhost: vhost, Name: name, Operator: operator}
 	what := audit.Event{Event: policyEvent("policy_deleted", operator), By: by, Vhost: vhost, Text: name}
-	return c.recorded(ctx, what, cmd, func(c *Cluster) bool {
+	isGone := func(c *Cluster) bool {
 		_, there := c.policy(operator, vhost, name)
 		return !there
-	}, c.policyAuthor("", &entry.PolicySet{Vhost: vhost, Name: name, Operator: operator})...)
+	}
+	empty := &entry.PolicySet{Vhost: vhost, Name: name, Operator: operator}
+	return c.changePolicy(ctx, empty, func() error { return c.recorded(ctx, what, cmd, isGone, c.policyAuthor("", empty)...) })
 }
 
 func policyEvent(event string, operator bool) string {

@@ -1,6 +1,7 @@
 package management
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -29,8 +30,8 @@ func (c *Cluster) PreviewDefinitions(vhost string, skip bool, sources ...definit
 	for i := range plan.Within {
 		p.within(&plan.Within[i])
 	}
-	p.out.LeftOut = append(p.out.LeftOut, plan.LeftOut...)
-	return p.out, nil
+	p.out.LeftOut = append(append(p.out.LeftOut, plan.LeftOut...), plan.Ignored...)
+	return p.out, c.checkLockout(c.scoped(context.Background()).request.ctx, &plan)
 }
 
 type preview struct {
@@ -56,6 +57,9 @@ func (p *preview) ofCluster(plan *definitions.Plan) {
 	for _, u := range plan.Users {
 		old, there := users[u.Name]
 		p.note("user", "", u.Name, there, sameUser(&old, &u))
+		if there && !sameLogin(&old, &u) {
+			p.out.Changed[len(p.out.Changed)-1].EndsLogins = true
+		}
 	}
 	vhosts := byKey(p.Vhosts(), func(v api.Vhost) string { return v.Name })
 	for _, v := range plan.Vhosts {
@@ -79,20 +83,23 @@ func (p *preview) ofCluster(plan *definitions.Plan) {
 	}
 }
 
-// sameUser reports whether an import leaves a user unchanged. A plaintext password always counts as
-// a change.
+// sameUser reports whether an import leaves a user unchanged.
 func sameUser(old *api.User, u *api.DefinedUser) bool {
-	var tags api.Tags
-	if u.Tags != nil {
-		tags = *u.Tags
-	}
 	for limit, value := range u.Limits {
 		if had, ok := old.Limits[limit]; !ok || had != value {
 			return false
 		}
 	}
-	return u.Password == nil && (u.PasswordHash == nil || *u.PasswordHash == old.PasswordHash) &&
-		slices.Equal(slices.Sorted(slices.Values(tags)), slices.Sorted(slices.Values(old.Tags)))
+	return sameLogin(old, u)
+}
+
+// sameLogin reports whether a user keeps its password and tags. A plaintext password always counts as a change.
+func sameLogin(old *api.User, u *api.DefinedUser) bool {
+	var tags api.Tags
+	if u.Tags != nil {
+		tags = *u.Tags
+	}
+	return u.Password == nil && (u.PasswordHash == nil || *u.PasswordHash == old.PasswordHash) && slices.Equal(tags, api.Tags(old.Tags))
 }
 
 // sameVhost reports whether an import leaves a vhost unchanged. Omitted fields keep their values.

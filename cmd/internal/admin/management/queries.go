@@ -30,7 +30,6 @@ var (
 var (
 	policiesOf  = groups.NewQuery("policies", (*core.Machine).Policies)
 	lastMessage = groups.NewQuery("last-message", (*core.Machine).LastMessage)
-	levelOf     = groups.NewQuery("level", func(m *core.Machine, _ struct{}) uint64 { return m.Level() })
 	vhostByName = groups.NewQuery("vhost", func(m *core.Machine, name string) groups.Found[core.VhostInfo] {
 		return groups.Find(m.Vhost(name))
 	})
@@ -55,6 +54,12 @@ var (
 		list, _, _ := m.Messages(x.Vhost, x.Queue, x.From, x.Count)
 		return list
 	})
+	waitingLetters = groups.NewQuery("waiting-letters", func(m *core.Machine, x core.HoldingSearch) (found lettersFound) {
+		var ok bool
+		found.List, found.Next, ok = m.Holdings(x, rowsAtOnce)
+		found.More = ok && !found.Next.Ended
+		return found
+	})
 	routeOf = groups.NewQuery("route", func(m *core.Machine, x unrouted) (r route) {
 		var err error
 		if r.Way, err = m.Explain(x.Vhost, x.Record); err != nil {
@@ -68,7 +73,15 @@ var (
 	})
 )
 
+// Only nodes of 0.7.0 ask this query, before they change a vhost of which they have no replica.
+var _ = groups.NewQuery("level", func(m *core.Machine, _ struct{}) uint64 { return m.Level() })
+
 type (
+	lettersFound struct {
+		List []core.Holding
+		Next core.HoldingPlace
+		More bool
+	}
 	destination struct {
 		Vhost, Name string
 		Queue       bool

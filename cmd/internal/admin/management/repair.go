@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core"
@@ -25,7 +27,7 @@ const (
 	whyMissing = "the handle names no message here: the message has left, or it belongs to another queue or history"
 	whyUnacked = "a consumer holds it: pause the queue, and try again when the consumer has returned it"
 	whyRetry   = "it waits for a delayed retry or its delivery time: pause the queue, and release the message first"
-	whyLetter  = "it waits to be dead-lettered"
+	whyLetter  = "it waits to be dead-lettered: run understudy upgrade finish, and try again"
 	whyTransit = "it is on its way to another fragment: try again"
 	whyGone    = "it was delivered, expired or changed its state during the request"
 	whyFull    = "the destination queue is full"
@@ -37,6 +39,7 @@ type repair struct {
 	action    api.RepairAction
 	user      string
 	forbidden int // the number of messages that the user's permissions have left
+	earlier   int // the number of messages that earlier requests with the same handles have done
 	out       api.Repaired
 }
 
@@ -85,6 +88,9 @@ func (r *repair) inFragment(ctx context.Context) (err error) {
 			return err
 		}
 		defer t.End()
+		if err := r.recall(ctx, f, t); err != nil {
+			return err
+		}
 	}
 	rows, err := r.selection.inFragment(ctx)
 	if len(rows) == 0 {
@@ -92,7 +98,7 @@ func (r *repair) inFragment(ctx context.Context) (err error) {
 	}
 	first := len(r.out.Messages)
 	for i := range rows {
-		cmd, why := r.command(&rows[i])
+		cmd, why := r.command(f, &rows[i])
 		x := api.RepairedMessage{HeldMessage: rows[i].HeldMessage, Outcome: api.OutcomeDone, Why: why}
 		if why != "" {
 			x.Outcome = api.OutcomeLeft
@@ -106,6 +112,18 @@ func (r *repair) inFragment(ctx context.Context) (err error) {
 		return err
 	}
 	return r.awaitStandby(f)
+}
+
+// recall finds out what earlier requests for the same action on the same handles have done in a fragment.
+func (r *repair) recall(ctx context.Context, f *Cluster, t *adminSession) error {
+	if len(r.request.Handles) == 0 {
+		return nil
+	}
+	x := &r.request
+	action := xxhash.Sum64(fmt.Appendf(nil, "%q", []any{r.user, r.action, x.Search.Queue, x.Search.Exchange, x.To, x.Handles}))
+	n, err := f.countToward(ctx, t, x.Search.Vhost, action, false)
+	r.earlier += n
+	return err
 }
 
 // check returns an error if the action cannot apply to the selection's queue or to its destination.
@@ -124,12 +142,10 @@ func (r *repair) check(f *Cluster) error {
 // move waits for an alarm, because the other actions store nothing.
 func (r *repair) open(ctx context.Context, f *Cluster) (*adminSession, error) {
 	vhost := r.request.Search.Vhost
-	err := f.readableIn(feature.MessageRepair.Level(), vhost)
-	if err == nil && r.action == api.RepairMove {
-		err = f.publishersBlocked(vhost)
-	}
-	if err != nil {
-		return nil, err
+	if r.action == api.RepairMove {
+		if err := f.publishersBlocked(vhost); err != nil {
+			return nil, err
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
@@ -137,18 +153,19 @@ func (r *repair) open(ctx context.Context, f *Cluster) (*adminSession, error) {
 }
 
 // command returns the command for a message, or else why the action leaves the message.
-func (r *repair) command(x *holdingRow) (cmd entry.Addressed, why string) {
+func (r *repair) command(f *Cluster, x *holdingRow) (cmd entry.Addressed, why string) {
 	switch {
 	case x.Place == core.HoldingUnacked:
 		return nil, whyUnacked
-	case x.Place == core.HoldingLetter:
+	case x.Place == core.HoldingLetter && !f.hasFeature(r.request.Search.Vhost, feature.WaitingLetterRepair):
 		return nil, whyLetter
 	case x.Place == core.HoldingInTransit:
 		return nil, whyTransit
 	case r.action == api.RepairMove && (x.Place == core.HoldingRetry || x.Place == core.HoldingScheduled):
 		return nil, whyRetry
 	case r.action == api.RepairMove:
-		return &entry.Move{Ref: adminRef(), Queue: x.Queue, To: r.request.To, Messages: entry.AppendMoved(nil, x.Number, x.Head)}, ""
+		moved := entry.AppendMoved(nil, core.MoveNumber(x.Number, x.Delay), x.Head)
+		return &entry.Move{Ref: adminRef(), Queue: x.Queue, To: r.request.To, Messages: moved}, ""
 	case x.Place == core.HoldingReady:
 		return &entry.Remove{Ref: adminRef(), Queue: x.Queue, Number: x.Number}, ""
 	}
@@ -200,10 +217,18 @@ func (r *repair) with(outcome string) []api.RepairedMessage {
 
 // conclude completes the result of a request that has not failed.
 func (r *repair) conclude() (api.Repaired, error) {
-	for _, handle := range r.request.Handles {
-		if !r.found[handle] {
-			missing := api.HeldMessage{Handle: handle, State: "missing"}
-			r.out.Messages = append(r.out.Messages, api.RepairedMessage{HeldMessage: missing, Outcome: api.OutcomeLeft, Why: whyMissing})
+	missing := api.RepairedMessage{HeldMessage: api.HeldMessage{State: "missing"}, Outcome: api.OutcomeLeft, Why: whyMissing}
+	if absent := len(r.request.Handles) - len(r.found); absent > 0 && r.earlier >= absent {
+		missing.Outcome = api.OutcomeDone
+		missing.Why = ""
+		r.out.Done += absent
+	} else if r.earlier > 0 {
+		missing.Outcome = api.OutcomeUnknown
+		missing.Why = fmt.Sprintf("an earlier request has %s %d of the %d missing messages", r.action.Past(), r.earlier, absent)
+	}
+	for _, missing.Handle = range r.request.Handles {
+		if !r.found[missing.Handle] {
+			r.out.Messages = append(r.out.Messages, missing)
 		}
 	}
 	if r.ended() && !r.cursor.Matched && len(r.request.Handles) == 0 {

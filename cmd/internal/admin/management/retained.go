@@ -95,7 +95,9 @@ func (c *Cluster) completeRetained(group uint64, row *retainedRow, x *retainedRe
 	if err := message.ParseRecord(b, &record); err != nil {
 		return 0, err
 	}
-	row.Topic = cmp.Or(row.Topic, core.TopicOf(&record))
+	if row.Topic == "" {
+		row.Topic = core.TopicOf(&record)
+	}
 	row.QoS = core.QoSOf(&record)
 	if x.Content {
 		stored := core.MessageInfo{Content: core.Content{Loc: row.Loc, Size: row.Size, Parts: row.Parts}}

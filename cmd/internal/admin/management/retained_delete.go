@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -22,11 +22,12 @@ type retainedDeletion struct {
 	*retainedSearch
 	session    *adminSession // nil in a dry run, which only counts
 	unanswered int           // deletions that were submitted, and whose result is unknown
+	scope      scope         // of the messages' versions
 	out        api.RetainedDeletion
 }
 
 // DeleteRetained deletes the selected retained messages; with dry it only counts them. It may stop
-// early, and then sets Next in the result. A message that is published meanwhile may stay.
+// early, and then sets Next in the result. A dry run adds its messages to the preview, and a deletion keeps to that.
 func (c *Cluster) DeleteRetained(ctx context.Context, user, vhost string, x api.RetainedSelection, dry bool) (api.RetainedDeletion, error) {
 	s, err := c.searchRetained(ctx, user, vhost, x)
 	if err == nil && (dry || x.Topic == "") { // like an empty publish, the deletion of one topic needs no read permission
@@ -36,17 +37,28 @@ func (c *Cluster) DeleteRetained(ctx context.Context, user, vhost string, x api.
 		return api.RetainedDeletion{}, err
 	}
 	d := &retainedDeletion{retainedSearch: s}
+	if d.scope, err = c.scopeOf(vhost, x.Preview); err != nil {
+		return d.out, err
+	}
+	if dry && d.scope.Seen == nil {
+		d.scope.Seen = map[uint64][2]uint64{}
+	}
 	if !dry {
 		if err := d.open(ctx, user); err != nil {
 			return d.out, err
 		}
 		defer d.session.End()
+		if d.out.Total, err = c.countToward(ctx, d.session, vhost, d.scope.Action, false); err != nil {
+			return d.out, err
+		}
 	}
 	if x.Topic != "" {
 		err = d.deleteTopic(ctx)
 	} else {
 		err = d.deleteMatches(ctx)
 	}
+	d.out.Total += d.out.Messages
+	d.out.Preview = tokenOf(d.scope)
 	if dry || d.out.Messages+d.unanswered == 0 {
 		return d.out, err
 	}
@@ -59,13 +71,6 @@ func (c *Cluster) DeleteRetained(ctx context.Context, user, vhost string, x api.
 
 // open opens the session through which the deletions pass the permission checks of all protocols.
 func (d *retainedDeletion) open(ctx context.Context, user string) (err error) {
-	err = d.cluster.readableIn(feature.RetainedDeletion.Level(), d.Search.Vhost)
-	if errors.As(err, new(api.Conflict)) {
-		return fmt.Errorf("%w; until then, an MQTT client deletes a retained message by publishing an empty one", err)
-	}
-	if err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
 	d.session, err = d.cluster.adminSession(ctx, user, d.Search.Vhost)
@@ -128,10 +133,12 @@ func (d *retainedDeletion) deleteMatches(ctx context.Context) error {
 func (d *retainedDeletion) delete(ctx context.Context, rows []retainedRow) error {
 	if d.session == nil {
 		for i := range rows {
+			d.scope.add(rows[i].Version)
 			d.count(&rows[i])
 		}
 		return nil
 	}
+	rows = slices.DeleteFunc(rows, func(row retainedRow) bool { return !d.scope.has(row.Version) })
 	for _, row := range rows {
 		d.session.Do(&entry.RetainedDelete{Ref: adminRef(), Exchange: d.Search.Exchange, Topic: row.Topic, Version: row.Version})
 	}

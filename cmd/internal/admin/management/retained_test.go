@@ -37,3 +37,29 @@ func TestASlowDeletionOfRetainedMessagesReturnsInPartsThatAddUp(t *testing.T) {
 		}
 	})
 }
+
+func TestADeletionOfRetainedMessagesKeepsToItsPreview(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		n := start(t, withAllProtocols(settings(t, 1)))
+		ready(t, n)
+		device := mqtttest.Dial(t, n, mqtttest.Options{}).Want("CONNACK 00")
+		retain := func(topics ...string) {
+			for _, topic := range topics {
+				device.Publish(mqtttest.Message{Topic: topic, Payload: "x", Retain: true})
+			}
+			device.Publish(mqtttest.Message{Topic: "last", QoS: 1}).Want("PUBACK #1")
+		}
+		retain("t/1", "t/2", "t/3")
+		x := api.RetainedSelection{Filter: "t/+"}
+		x.Preview = must(n.Management().DeleteRetained(t.Context(), "guest", "/", x, true))(t).Preview
+		retain("t/2", "t/4")
+		for range 2 {
+			if got := must(n.Management().DeleteRetained(t.Context(), "guest", "/", x, false))(t); got.Total != 2 {
+				t.Errorf("the result is %+v, want a total of 2", got)
+			}
+		}
+		if left := nodetest.VhostOf(t, n, "/").RetainedMessages; left != 2 {
+			t.Errorf("%d messages are left, want the 2 later ones", left)
+		}
+	})
+}

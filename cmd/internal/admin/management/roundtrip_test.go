@@ -208,7 +208,7 @@ func TestAnImportLeavesABridgeItsOwner(t *testing.T) {
 	withoutOwner := strings.ReplaceAll(export, `"exact"`, `"unknown"`)
 	talk(t, n, []exchange{
 		{"POST", "/api/definitions?dry-run=true", withoutOwner, 200, `"made":[],"changed":[]`},
-		{"POST", "/api/definitions", withoutOwner, 204, ""},
+		{"POST", "/api/definitions", withoutOwner, 200, "has no effect"},
 	})
 	adminCall(t, empty, "POST", "/api/definitions", export, 204)
 	for _, n := range []*node.Node{n, empty} {

@@ -3,8 +3,6 @@ package management
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -91,20 +89,11 @@ func (c *Cluster) selector(ctx context.Context, user, vhost string, x *api.Messa
 
 // resume sets the cursor to that of an earlier response, or to the start if after is "".
 func (s *selection) resume(after string) error {
-	v, _ := s.cluster.accounts.Vhost(s.request.Search.Vhost)
-	home := fmt.Sprint(v.ID, "/", len(s.fragments))
-	s.cursor.Home = home
-	if after == "" {
-		return nil
-	}
-	text, err := base64.RawURLEncoding.DecodeString(after)
-	if err != nil || json.Unmarshal(text, &s.cursor) != nil || s.cursor.Fragment < 0 {
-		return errors.New("after must be the field next of an earlier response")
-	}
-	if s.cursor.Home != home {
-		return api.Conflict{Err: errors.New("the vhost was replaced or split since the previous request: begin again")}
-	}
-	return nil
+	vhost := s.request.Search.Vhost
+	s.cursor.Home = s.cluster.homeOf(vhost)
+	err := s.cluster.readToken(vhost, "after", after, &s.cursor, &s.cursor.Home)
+	s.cursor.Fragment = max(s.cursor.Fragment, 0)
+	return err
 }
 
 // next returns the text with which a client continues the search, or "" if the search has ended.
@@ -112,8 +101,7 @@ func (s *selection) next() string {
 	if s.ended() {
 		return ""
 	}
-	text, _ := json.Marshal(s.cursor) // a struct of strings and numbers always encodes
-	return base64.RawURLEncoding.EncodeToString(text)
+	return tokenOf(s.cursor)
 }
 
 func (s *selection) ended() bool {

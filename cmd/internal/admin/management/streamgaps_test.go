@@ -53,7 +53,7 @@ func TestANodeWithTheOnlyCopyOfAStreamIsNotDeleted(t *testing.T) {
 		for _, n := range c.Nodes {
 			streamGapsMethod.Serve(n.Peers(), withoutRequest(func() []streamGap { return gaps }))
 		}
-		c.Start(entry.Level)
+		c.Start()
 		p := &Placement{groups: c.Nodes[0].Set}
 		if p.mayHaveOnlyCopy(t.Context(), deleted) {
 			t.Error("a group without streams needs the node")

@@ -12,7 +12,7 @@ import (
 )
 
 // overHistory lets another user publish a message first. A get then searches the history for that
-// message, and a publish republishes it.
+// message, and a publish, which only an administrator can try, republishes it.
 func overHistory(t *testing.T, n *node.Node, who, vhost string) entrance {
 	adminCall(t, n, "POST", "/api/definitions", fmt.Sprintf(`{
 		"users":[{"name":"author","password":"secret","tags":"management,impersonator"}],

@@ -72,7 +72,7 @@ func (m migrator) do(o operation) string {
 
 func (m migrator) start(mode, queues string) {
 	x := api.NewMigration{
-		Mode: mode, Queues: queues,
+		Mode: mode, Queues: queues, Accept: ".*",
 		From:      "amqp://" + m.owner + ":secret@" + nodetest.Address(m.n, "amqp") + "/" + m.other,
 		FromAdmin: "http://" + nodetest.Address(m.n, "http"),
 	}

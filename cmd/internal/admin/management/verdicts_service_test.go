@@ -26,7 +26,8 @@ import (
 // withService gives a node an HTTP authentication service.
 func withService(t *testing.T, c config.Config, respond func(path string, form url.Values) string) config.Config {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.WriteString(w, respond(r.URL.Path, r.URL.Query()))
+		_ = r.ParseForm() // a malformed request has no fields
+		_, _ = io.WriteString(w, respond(r.URL.Path, r.PostForm))
 	}))
 	t.Cleanup(server.Close)
 	c.AuthHTTPUserPath = server.URL + "/user"

@@ -89,11 +89,11 @@ func expressible(entrance string, o operation) bool {
 	case "mqtt": // one exchange, and no user-id or CC; a filter may be longer than a binding's key
 		return (o.verb == "bind" && o.source == "amq.topic" && len(o.key) <= 255) ||
 			(o.verb == "publish" && o.name == "amq.topic" && o.userID == "" && o.arguments == nil)
-	case "groups":
+	case "groups", "history":
 		return o.verb == "get"
 	case "metrics", "probe":
 		return o.verb == "filter"
-	case "inspect", "history":
+	case "inspect":
 		return o.verb == "get" || o.verb == "publish"
 	}
 	return true
@@ -182,7 +182,6 @@ func TestEveryEntranceGivesTheSameVerdict(t *testing.T) {
 				}
 				got := do(o)
 				sameClass := name == "definitions" || name == "shovel" || name == "migration" || (name == "10" && o.verb == "publish")
-				sameClass = sameClass || (name == "history" && o.verb == "publish") // an unreadable message is not found
 				if got != want && (!sameClass || got == accepted || want == accepted) {
 					t.Errorf("%s, %.200q: %s over %s, %s over HTTP", user, fmt.Sprint(o), got, name, want)
 				}

@@ -8,9 +8,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
-	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // MoveVhost begins to move a vhost to another group, or into fragments.
@@ -22,11 +20,6 @@ func (c *Cluster) MoveVhost(ctx context.Context, by, name string, m api.NewVhost
 	to, err := c.destinationOf(ctx, name, m)
 	if err != nil {
 		return err
-	}
-	for _, group := range append([]uint64{groups.System, v.Group}, to...) {
-		if err := api.CheckLevel(feature.VhostMoves.Level(), c.groups.Level(group)); err != nil {
-			return err
-		}
 	}
 	if err := c.o.Relocator.Begin(ctx, v.ID, to); err != nil {
 		return err

@@ -27,28 +27,38 @@ const restoringTimeout = time.Second
 var restoreProgress = groups.NewQuery("restore-progress", (*core.Machine).RestoreProgress)
 
 // BeginVhostRestore registers a vhost that refuses clients until its restore from a backup is
-// complete. It gives the caller all permissions in it.
+// complete. Unless the restore is in place, it gives the caller all permissions in it.
 func (c *Cluster) BeginVhostRestore(ctx context.Context, by, name string, x api.NewVhostRestore) error {
 	cmd := entry.VhostPut{ID: x.ID, Name: name, Groups: uint64(len(c.groups.Data())), Owner: accounts.LocalCaller(ctx, by)}
 	about := api.NewVhost{Description: &x.Description, Tags: &x.Tags, DefaultQueueType: &x.DefaultQueueType}
 	if id, err := uuid.Parse(x.ID); err != nil || id.String() != x.ID {
 		return errors.New("id must be a UUID")
 	}
-	invalid := cmp.Or(accounts.CheckName("vhost name", name), describe(&cmd, core.RegisteredVhost{}, about))
-	if err := cmp.Or(invalid, c.groups.ReadOnly()); err != nil {
+	if err := accounts.CheckName("vhost name", name); err != nil {
 		return err
 	}
-	if !feature.VhostRestore.In(c.lowestLevel()) {
-		return api.Conflict{Err: errors.New("older versions cannot restore a vhost: finalize the upgrade first (see understudy upgrade status)")}
+	if err := describe(&cmd, core.RegisteredVhost{}, about); err != nil {
+		return err
+	}
+	if err := c.groups.ReadOnly(); err != nil {
+		return err
 	}
 	if v, exists := c.accounts.Vhost(name); exists && v.ID != x.ID {
 		return cmp.Or(c.checkRestored(v), error(api.Conflict{Err: fmt.Errorf("vhost '%s' already exists: choose another name", name)}))
 	}
-	if x.DryRun {
-		return nil
+	var err error
+	if x.Replaces != "" {
+		cmd.Name, err = c.replaceable(ctx, x.Replaces) // the placement rules see the final name
+	}
+	if err != nil || x.DryRun {
+		return err
 	}
 	if _, err := c.placeVhost(ctx, &cmd, about, false); err != nil {
 		return err
+	}
+	cmd.Name = name
+	if x.InPlace {
+		cmd.Owner = ""
 	}
 	e, err := c.accounts.Propose(ctx, func(request uint64) entry.Command {
 		cmd.Request = request
@@ -62,6 +72,90 @@ func (c *Cluster) BeginVhostRestore(ctx context.Context, by, name string, x api.
 	}
 	c.scoped(ctx).audit.Keep(audit.Event{Event: "vhost_restore_started", By: by, Vhost: name, Text: "id: " + x.ID + ", " + x.Description})
 	c.reportVhost(by, cmd.Owner, name, e.Count > 0)
+	return c.accounts.Regrant(ctx, by, name, x.Grants)
+}
+
+func (c *Cluster) registered(id string) (v core.RegisteredVhost) {
+	c.groups.View(groups.System, func(m *core.Machine) { v = m.RegisteredVhostByID(id) })
+	return v
+}
+
+// replaceable returns the name of the vhost with an id, or the reason why no restore can replace it.
+func (c *Cluster) replaceable(ctx context.Context, id string) (name string, err error) {
+	switch v := c.registered(id); {
+	case !feature.RestoreInPlace.In(c.groups.Level(groups.System)):
+		err = errors.New("a vhost can be replaced only after the upgrade is finalized: see understudy upgrade status, or restore with --as")
+	case v.ID == "" || v.Buried:
+		err = errors.New("the vhost that was to be replaced has been deleted meanwhile")
+	case v.Protected:
+		err = fmt.Errorf("vhost '%s' is protected from deletion: lift the protection, or restore with --as", v.Name)
+	default:
+		return v.Name, c.checkModeLasts(ctx, v)
+	}
+	return "", api.Conflict{Err: err}
+}
+
+// ReplaceVhost deletes a vhost, and gives its name, permissions and replication mode to a completely restored one.
+// It may be repeated.
+func (c *Cluster) ReplaceVhost(ctx context.Context, by, name string, x api.VhostReplacement) error {
+	if err := c.groups.ReadOnly(); err != nil {
+		return err
+	}
+	if err := c.catchUpWith(ctx, groups.System); err != nil {
+		return err
+	}
+	v, old := c.registered(x.ID), c.registered(x.Replaces)
+	if old.Name != name || !v.Restored || v.ID == old.ID {
+		return api.Conflict{Err: fmt.Errorf("nothing was replaced: id must be that of a restored vhost, and replaces that of vhost '%s'", name)}
+	}
+	if v.Name != name {
+		if err := c.registerReplacement(ctx, by, v, old); err != nil {
+			return err
+		}
+		v.Name = name
+	}
+	if err := c.deleteInGroups(ctx, old); err != nil {
+		return err
+	}
+	return c.updateInGroups(ctx, v)
+}
+
+// registerReplacement lets v replace old in the registry, once no failover can leave v incomplete.
+func (c *Cluster) registerReplacement(ctx context.Context, by string, v, old core.RegisteredVhost) error {
+	if _, err := c.replaceable(ctx, old.ID); err != nil {
+		return err
+	}
+	if err := c.catchUpWith(ctx, v.Group); err != nil {
+		return err
+	}
+	if err := c.checkRestored(v); err != nil {
+		return err
+	}
+	if !feature.RestoreInPlace.In(c.groups.Level(v.Group)) {
+		return api.Unavailable{Err: fmt.Errorf("group %d has not finalized the upgrade yet", v.Group)}
+	}
+	if err := c.carryMode(ctx, by, v, old); err != nil {
+		return err
+	}
+	if err := c.o.Relocator.AwaitStandbys(ctx, groups.System, v.Group); err != nil {
+		return api.Unavailable{Err: err}
+	}
+	if err := c.checkSameMode(ctx, v, old); err != nil {
+		return err
+	}
+	e, err := c.accounts.Propose(ctx, func(request uint64) entry.Command {
+		return &entry.RestoreReplace{Request: request, ID: v.ID, Replaced: old.ID}
+	})
+	switch {
+	case err != nil:
+		return err
+	case e.Kind == core.EffectRefused:
+		return api.Conflict{Err: errors.New(e.Text)}
+	}
+	c.scoped(ctx).audit.Keep(audit.Event{Event: "vhost_replaced", By: by, Vhost: old.Name, Text: "id: " + old.ID + ", new id: " + v.ID})
+	c.o.Events.VhostDeleted(by, v.Name)
+	c.o.Events.VhostDeleted(by, old.Name)
+	c.reportVhost(by, "", old.Name, true)
 	return nil
 }
 
@@ -128,15 +222,22 @@ func (c *Cluster) restoredVhost(ctx context.Context, name, id string) (core.Regi
 func (c *Cluster) addRestorePart(
 	ctx context.Context, by string, v core.RegisteredVhost, x api.VhostRestorePart,
 ) (now core.RestoreProgress, err error) {
-	if err := cmp.Or(c.publishersBlocked(v.Name), c.readableIn(feature.VhostRestore.Level(), v.Name)); err != nil {
+	if err := c.publishersBlocked(v.Name); err != nil {
 		return now, err
 	}
 	vhost := entry.VhostCreate{ID: v.ID, Name: v.Name, QueueType: v.QueueType}
 	part := &entry.RestorePart{VhostCreate: vhost, First: x.First, Items: x.Items}
-	err = c.controlGroup(ctx, v.Group, part, func(c *Cluster) bool {
-		now = askGroup(c, v, restoreProgress, v.ID)
-		return now != core.RestoreProgress{Items: x.First}
-	})
+	add := func() error {
+		return c.controlGroup(ctx, v.Group, part, func(c *Cluster) bool {
+			now = askGroup(c, v, restoreProgress, v.ID)
+			return now != core.RestoreProgress{Items: x.First}
+		})
+	}
+	if core.RestoreEnds(x.Items) { // a restored policy may let the vhost confirm alone
+		err = c.o.Link.ChangeMode(ctx, add)
+	} else {
+		err = add()
+	}
 	if err == nil && now.Done {
 		c.audit.Keep(audit.Event{Event: "vhost_restored", By: by, Vhost: v.Name, Text: "id: " + v.ID})
 	}

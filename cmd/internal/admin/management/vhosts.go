@@ -120,9 +120,6 @@ func (c *Cluster) putVhost(ctx context.Context, by, owner, name string, v api.Ne
 	if !exists && cmd.QueueType == "" {
 		cmd.QueueType = c.cfg.NewVhostQueueType()
 	}
-	if err := c.checkTracing(v.Tracing); err != nil {
-		return false, err
-	}
 	var put entry.Command = &cmd
 	if !exists {
 		if put, err = c.placeVhost(ctx, &cmd, v, grow); err != nil {
@@ -159,8 +156,13 @@ func (c *Cluster) putVhost(ctx context.Context, by, owner, name string, v api.Ne
 	if may, err := c.mayUpdateInGroups(ctx, there); !may {
 		return false, err // a background task updates the groups once they have the vhost
 	}
-	return e.Count > 0, c.controlFragments(ctx, there, vhosts.Create(there), func(c *Cluster) bool {
-		return askGroup(c, there, vhostByID, there.ID).Value == vhosts.Held(there) || !c.stillRegistered(there)
+	return e.Count > 0, c.updateInGroups(ctx, there)
+}
+
+// updateInGroups returns once a vhost's data groups have it as it is registered.
+func (c *Cluster) updateInGroups(ctx context.Context, v core.RegisteredVhost) error {
+	return c.controlFragments(ctx, v, vhosts.Create(v), func(c *Cluster) bool {
+		return askGroup(c, v, vhostByID, v.ID).Value == vhosts.Held(v) || !c.stillRegistered(v)
 	})
 }
 
@@ -252,6 +254,11 @@ func (c *Cluster) DeleteVhost(ctx context.Context, by, name string) error {
 	}
 	c.scoped(ctx).audit.Keep(audit.Event{Event: "vhost_deleted", By: by, Vhost: name, Text: "id: " + v.ID})
 	c.o.Events.VhostDeleted(by, name)
+	return c.deleteInGroups(ctx, v)
+}
+
+// deleteInGroups returns once the data groups have deleted a vhost that has a tombstone.
+func (c *Cluster) deleteInGroups(ctx context.Context, v core.RegisteredVhost) error {
 	return c.controlFragments(ctx, v, &entry.VhostDelete{ID: v.ID}, func(c *Cluster) bool { return !askGroup(c, v, vhostByID, v.ID).OK })
 }
 

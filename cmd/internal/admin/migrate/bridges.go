@@ -75,7 +75,10 @@ func Bridges(here, there Admin) ([]Bridge, error) {
 // It returns the step that is left for the operator, or "".
 func MoveBridge(ctx context.Context, from, to Admin, vhost, name string) (next string, err error) {
 	var old, other overview
-	if err := cmp.Or(into(from.get, "/api/overview", &old), into(to.get, "/api/overview", &other)); err != nil {
+	if err := into(from.get, "/api/overview", &old); err != nil {
+		return "", err
+	}
+	if err := into(to.get, "/api/overview", &other); err != nil {
 		return "", err
 	}
 	if old.Cluster == other.Cluster { // it is one broker, or their federation links would share a queue

@@ -31,9 +31,11 @@ type Report struct {
 	Caveats    []Finding `json:"caveats"`
 	// Unseen are further uses that are not carried. Only the operator can tell whether they occur.
 	Unseen []Finding `json:"unseen"`
+	// Switches are those of RabbitMQ's keys on which applications may rely, and that the check has not seen.
+	Switches []Finding `json:"switches"`
 	// Settings are the equivalents of RabbitMQ's configuration, without passwords, if it was given.
 	Settings map[string]string `json:"settings,omitempty"`
-	// OlderRules are the settings that restore the rules of RabbitMQ's version.
+	// OlderRules are the settings that restore the rules of RabbitMQ's version for its present queues. An import applies them.
 	OlderRules map[string]string `json:"older_rules,omitempty"`
 	// Ignored are the keys of that configuration that have no effect here.
 	Ignored []string `json:"ignored,omitempty"`

@@ -9,8 +9,8 @@ import (
 
 // untried are the claims that interop/rabbitmq/fidelity does not run, each with the reason.
 var untried = map[string]string{
-	"consumers have no timeout by default":                                           "no such version can be installed",
-	"consumers have no timeout":                                                      "no such version can be installed",
+	"consumers have no timeout by default": "no such version can be installed",
+	"consumers have no timeout":            "no such version can be installed",
 	"a consumer's timeout requeues its messages and leaves its channel or link open": "no such version can be installed",
 
 	"queue with x-message-deduplication":           "RabbitMQ's packages lack the plugin",

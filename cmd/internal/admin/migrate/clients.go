@@ -37,8 +37,8 @@ type Client struct {
 // tested lists the clients that the broker is tested with, as in interop/README.md. A connection is
 // matched by its product property and a prefix of its platform property.
 var tested = []struct{ product, platform, client, version string }{
-	{"AMQP 0.9.1 Client", "", "amqp091-go", "1.16.0"},
-	{"https://github.com/streadway/amqp", "", "amqp091-go", "1.16.0"},
+	{"AMQP 0.9.1 Client", "", "amqp091-go", "1.17.0"},
+	{"https://github.com/streadway/amqp", "", "amqp091-go", "1.17.0"},
 	{"Pika Python Client Library", "", "pika", "1.4.4"},
 	{"amqplib", "", "amqplib", "2.3.1"},
 	{"RabbitMQ", "Java", "RabbitMQ's Java client", "5.37.1"},

@@ -16,6 +16,15 @@ var loginPlugins = []loginPlugin{
 	{"rabbitmq_auth_backend_http", "authentication by an external server", "auth-http-user-path"},
 }
 
+// switches are the keys of RabbitMQ on which applications may rely. Its API does not show them, and a provider may set them in a
+// file that its customers never see.
+var switches = []struct{ key, setting string }{
+	{"quorum_queue.property_equivalence.relaxed_checks_on_redeclaration, which is true by default at Amazon MQ", "quorum-relaxed-checks"},
+	{"default_consumer_prefetch in advanced.config", "default-consumer-prefetch"},
+	{"shovel.topology.predeclared", "shovel-predeclared"},
+	{"mqtt.retained_message_store = rabbit_mqtt_retained_msg_store_noop", "mqtt-ignore-retain"},
+}
+
 // isLoginPlugin reports whether a RabbitMQ plugin is a login backend whose settings the migration
 // check examines.
 func isLoginPlugin(name string) bool {
@@ -35,6 +44,11 @@ func (r *Report) addConfiguration(enabled []string, conf *rabbitkeys.Result) {
 		case conf.Logins.Parameters[p.becomes] == nil && conf.Logins.Settings[p.becomes] == "":
 			r.Differs = append(r.Differs,
 				finding(what, "the file does not use it, so it is not carried over: check that advanced.config does not either"))
+		}
+	}
+	for _, x := range switches {
+		if conf == nil || conf.Settings[x.setting].Text == "" {
+			r.Switches = append(r.Switches, finding(x.key, "set "+x.setting))
 		}
 	}
 	if conf == nil {

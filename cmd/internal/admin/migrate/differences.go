@@ -16,9 +16,9 @@ type difference struct {
 }
 
 var differences = []difference{
-	{"queue that is not durable", "it survives a restart, and is deleted a day later if unused",
+	{"queue that is not durable", "it survives a restart: give it x-expires if nobody deletes it",
 		queues(func(q *api.DefinedQueue) bool { return !bool(q.Durable) })},
-	{"queue that rejects publishes when full", "if one of a message's queues rejects it, none of them receives it",
+	{"queue that rejects publishes when full", "if the publisher gets a nack or an error, none of the message's queues receives it",
 		queues(func(q *api.DefinedQueue) bool { return strings.HasPrefix(argument(q, "x-overflow"), `"reject-publish`) })},
 	{"queue that is durable and auto-delete",
 		"it survives the failure of its consumer's node, until another consumer subscribes and cancels",

@@ -46,6 +46,7 @@ type Follow struct {
 	From, To Peer
 	Put      func(path string, body any) error // sends a PUT request to the API of To
 	Queues   string                            // a regular expression that selects queues
+	Accept   string                            // see api.NewMigration
 	Prefetch int
 	// Finish moves the messages of all queues, also those without a consumer, and ends once From has been
 	// empty and without clients for Calm.
@@ -76,6 +77,12 @@ func (f *Follow) Emptied() string { return cmp.Or(f.emptied, "RabbitMQ") }
 // clients, and a Leftovers error if messages remain that it cannot move.
 func (f *Follow) Run(ctx context.Context) error {
 	if err := f.refuseCopies(ctx); err != nil {
+		return err
+	}
+	examine := func() (*Examined, error) {
+		return Examine(func(path string) ([]byte, error) { return f.From.Get(ctx, path) })
+	}
+	if err := RequireCarried(api.NewMigration{Queues: f.Queues, Accept: f.Accept}, f.only(), examine); err != nil {
 		return err
 	}
 	if f.Finish {

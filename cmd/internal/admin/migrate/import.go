@@ -2,7 +2,6 @@ package migrate
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -72,7 +71,13 @@ func withVoids(text []byte) []byte {
 func KeepOwnChanges(here, there Get, importable []byte) (text []byte, kept []string, err error) {
 	var atRabbitMQ, inCluster api.Definitions
 	var about overview
-	err = cmp.Or(json.Unmarshal(importable, &atRabbitMQ), into(there, "/api/overview", &about), into(here, "/api/definitions", &inCluster))
+	err = json.Unmarshal(importable, &atRabbitMQ)
+	if err == nil {
+		err = into(there, "/api/overview", &about)
+	}
+	if err == nil {
+		err = into(here, "/api/definitions", &inCluster)
+	}
 	if err != nil {
 		return nil, nil, err
 	}

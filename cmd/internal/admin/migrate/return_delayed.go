@@ -101,7 +101,7 @@ func (d *DelayedReturn) readBatch(vhost, after string) (batch []api.DelayedMessa
 		}
 		for _, m := range page.Messages {
 			if m.Encoded == nil {
-				return nil, "", errors.New("a node has an older version: finish the upgrade first")
+				return nil, "", errors.New("the response lacks the encoded form of a message")
 			}
 			bytes += len(m.Encoded.Properties) + len(m.Encoded.Body)
 		}
@@ -130,7 +130,10 @@ func (d *DelayedReturn) moveBatch(ctx context.Context, vhost string, batch []api
 	for part := range slices.Chunk(messages, bridge.PostponedMax) {
 		later := slices.DeleteFunc(part, func(m bridge.Postponed) bool { return time.Until(m.Due) < dueSoon })
 		d.counts.DueSoon += len(part) - len(later)
-		if err := cmp.Or(ctx.Err(), d.mayCancel(vhost, later)); err != nil {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if err := d.mayCancel(vhost, later); err != nil {
 			return err
 		}
 		confirmed, err := to.Send(later)

@@ -153,7 +153,7 @@ func (r *returning) global(p *api.GlobalParameter) bool {
 	at := slices.IndexFunc(loginPlugins, func(x loginPlugin) bool { return x.becomes == p.Name })
 	switch {
 	case at < 0:
-		return p.Name != placement.Parameter && p.Name != clusterName
+		return p.Name != placement.Parameter && p.Name != clusterName && p.Name != api.RulesParameter
 	case r.there.hasPlugin(loginPlugins[at].name):
 		r.differ("set of login rules", p.Name, "it is not exported: compare it with rabbitmq.conf")
 	default:

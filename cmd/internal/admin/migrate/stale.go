@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -38,7 +37,13 @@ type agreement struct {
 func Agree(here Admin, there Get, imported []byte, dry bool) (list []Stale, err error) {
 	a := &agreement{admin: here, stored: map[string]api.Agreed{}, inUse: map[string]bool{}, needed: map[string]bool{}}
 	var about overview
-	if err := cmp.Or(json.Unmarshal(imported, &a.there), into(there, "/api/overview", &about), a.read()); err != nil {
+	if err := json.Unmarshal(imported, &a.there); err != nil {
+		return nil, err
+	}
+	if err := into(there, "/api/overview", &about); err != nil {
+		return nil, err
+	}
+	if err := a.read(); err != nil {
 		return nil, err
 	}
 	a.cluster = about.Cluster
@@ -71,7 +76,13 @@ func agreedPath(vhost string) string { return "/api/migrations/" + url.PathEscap
 func (a *agreement) read() error {
 	var me api.Whoami
 	var connections []connection
-	err := cmp.Or(into(a.get, "/api/definitions", &a.here), into(a.get, "/api/whoami", &me), into(a.get, "/api/connections", &connections))
+	err := into(a.get, "/api/definitions", &a.here)
+	if err == nil {
+		err = into(a.get, "/api/whoami", &me)
+	}
+	if err == nil {
+		err = into(a.get, "/api/connections", &connections)
+	}
 	if err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ func (p Peer) isUnderstudy(ctx context.Context) (bool, error) {
 	return strings.HasPrefix(about.Node, "understudy@"), err
 }
 
-// migrations lists those of a vhost, or of all for "". RabbitMQ and older versions have none. Unless needsAPI
+// migrations lists those of a vhost, or of all for "". RabbitMQ has none. Unless needsAPI
 // is set, a broker without a management API counts as RabbitMQ.
 func (p Peer) migrations(ctx context.Context, vhost string, needsAPI bool) (rows []api.Migration, err error) {
 	path := "/api/migrations"

@@ -31,7 +31,7 @@ func TestFollowRefusesAClusterThatMayHaveATrial(t *testing.T) {
 	}{
 		"RabbitMQ":                 {peer(rabbit, failed), peer(ours, nil), false},
 		"RabbitMQ without its API": {peer(silent, failed), peer(ours, nil), false},
-		"an older version":         {peer(rabbit, failed), peer(ours, api.NotFound{Err: failed}), false},
+		"a missing vhost":          {peer(rabbit, failed), peer(ours, api.NotFound{Err: failed}), false},
 		"a failing destination":    {peer(rabbit, failed), peer(ours, failed), true},
 		"a silent destination":     {peer(rabbit, failed), peer(silent, failed), true},
 		"a failing source":         {peer(ours, failed), peer(rabbit, failed), true},

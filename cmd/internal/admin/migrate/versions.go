@@ -2,13 +2,15 @@ package migrate
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
 )
 
 // version is a version of RabbitMQ: its major, minor and patch numbers.
@@ -223,18 +225,45 @@ func (r *Report) addRules(b *broker) {
 		}
 		f := finding(fmt.Sprintf("%s: in RabbitMQ %s, %s", objects, b.version.series(), x.there), x.here)
 		if x.setting != "" {
-			f.Remedy += fmt.Sprintf(": set %s to %s", x.setting, x.value)
+			f.Remedy += fmt.Sprintf(": migrate import sets %s to %s", x.setting, x.value)
 			r.OlderRules[x.setting] = x.value
 		}
 		r.Differs = append(r.Differs, f)
 	}
 }
 
-// OlderRulesFile returns a settings file with the report's OlderRules.
-func (r *Report) OlderRulesFile() []byte {
-	lines := []string{fmt.Sprintf("# These settings keep the rules of RabbitMQ %q. Give them to every node, also to those of a standby.", r.Version)}
-	for _, name := range slices.Sorted(maps.Keys(r.OlderRules)) {
-		lines = append(lines, name+": "+r.OlderRules[name])
+// WithRules adds the rules of RabbitMQ's version to its definitions, and describes them. It adds them whatever queues RabbitMQ has
+// now, because applications declare others later. A rule that this cluster has stored stays.
+func WithRules(here, there Get, text []byte) (_ []byte, notes []string, err error) {
+	var about overview
+	var stored []api.GlobalParameter
+	var source api.Definitions
+	var file object
+	err = errors.Join(into(there, "/api/overview", &about), into(here, "/api/global-parameters", &stored),
+		json.Unmarshal(text, &source), json.Unmarshal(text, &file))
+	if err != nil || source.ProductName == "Understudy" { // its definitions have its rules
+		return text, nil, err
 	}
-	return []byte(strings.Join(lines, "\n") + "\n")
+	var kept config.Rules
+	if at := slices.IndexFunc(stored, func(p api.GlobalParameter) bool { return p.Name == api.RulesParameter }); at >= 0 {
+		kept, _ = config.ParseRules(stored[at].Value) // an older release has stored any value under this name
+	}
+	v, added := parseVersion(about.Version), config.Rules{}
+	for _, x := range rules {
+		if x.setting == "" || !v.within(x.from, x.until) {
+			continue
+		}
+		if value, has := kept[x.setting]; !has {
+			added[x.setting] = x.value
+			notes = append(notes, fmt.Sprintf("%s becomes %s in all vhosts, as in RabbitMQ %s", x.setting, x.value, v.series()))
+		} else if value != x.value {
+			notes = append(notes, fmt.Sprintf("%s stays %s; RabbitMQ %s has %s by default", x.setting, value, v.series(), x.value))
+		}
+	}
+	if len(added) == 0 {
+		return text, notes, nil
+	}
+	all := append(source.GlobalParameters, api.GlobalParameter{Name: api.RulesParameter, Value: jsontext.Marshal(added)})
+	file["global_parameters"] = jsontext.Marshal(all)
+	return jsontext.Marshal(file), notes, nil
 }

@@ -36,7 +36,7 @@ func TestTheOlderRulesDependOnTheVersionAndTheQueues(t *testing.T) {
 		{"tanzu", "", "", "cannot be read"},
 		{"", quorum, size + noLimit + nack + back, "no default delivery limit"},
 		{"4.0.0+beta.1", quorum, nack, "two priorities"},
-		{"4.2.5", unlimited, nack + back, "set quorum-requeue-to-back to true"},
+		{"4.2.5", unlimited, nack + back, "sets quorum-requeue-to-back to true"},
 		{"4.2.5", classic, "", "[]"},
 		{"4.3.0", quorum, "quorum-timeout-releases:true", "leaves its channel or link open"},
 		{"4.10.0", classic, "", "raise consumer-timeout-seconds"},
@@ -93,6 +93,33 @@ func TestAShardedExchangeInUseIsABlocker(t *testing.T) {
 		a["/api/nodes"] = `[{"enabled_plugins":["rabbitmq_sharding"]}]`
 		if r := check(t, with(a)); !strings.Contains(fmt.Sprint(r.InTheWay), want) {
 			t.Errorf("the blockers are %v, want %q", r.InTheWay, want)
+		}
+	}
+}
+
+func TestAnImportBringsTheRulesOfTheVersionWhateverItsQueues(t *testing.T) {
+	const kept = `[{"name":"cluster-rules","value":{"quorum-nack-counts":"false"}}]`
+	for _, c := range []struct{ version, file, stored, want string }{
+		{"3.13.7", `{}`, `[]`, `"quorum-delivery-limit":"-1","quorum-nack-counts":"true","quorum-requeue-to-back":"true"}`},
+		{"3.13.7", `{}`, kept, `"quorum-delivery-limit":"-1","quorum-requeue-to-back":"true"}`},
+		{
+			"4.3.0", `{"global_parameters":[{"name":"a","value":1}]}`, kept,
+			`1},{"name":"cluster-rules","value":{"quorum-timeout-releases":"true"}`,
+		},
+		{"4.2.5", `{"product_name":"Understudy"}`, `[]`, `{"product_name":"Understudy"}`},
+	} {
+		text, _, err := WithRules(answers{"/api/global-parameters": c.stored}.get, running(c.version, "").get, []byte(c.file))
+		if err != nil || !strings.Contains(string(text), c.want) {
+			t.Errorf("%+v: %s, %v", c, text, err)
+		}
+	}
+}
+
+func TestTheCheckNamesTheSwitchesThatItCannotSee(t *testing.T) {
+	for conf, named := range map[string]bool{"": true, "quorum_queue.property_equivalence.relaxed_checks_on_redeclaration = true": false} {
+		r, err := Check(running("3.13.7", "").get, management.DefinitionRules(), translated(t, conf))
+		if err != nil || strings.Contains(fmt.Sprint(r.Switches), "Amazon MQ") != named {
+			t.Errorf("%q: %v, %v", conf, r.Switches, err)
 		}
 	}
 }

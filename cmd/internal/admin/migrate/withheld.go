@@ -32,8 +32,7 @@ type fileEntry struct {
 	Arguments                              object
 }
 
-// changesSinceAgreement returns the differences of the vhosts whose records are selected. It has none for a cluster
-// that is too old to keep records.
+// changesSinceAgreement returns the differences of the vhosts whose records are selected.
 func changesSinceAgreement(
 	get Get, cluster string, there, here *api.Definitions, selected func(api.Agreed, *agreed.Record) bool,
 ) (map[placed]agreed.Difference, error) {
@@ -41,9 +40,6 @@ func changesSinceAgreement(
 	for _, v := range here.Vhosts {
 		var stored api.Agreed
 		err := into(get, agreedPath(v.Name), &stored)
-		if errors.As(err, new(api.NotFound)) {
-			continue
-		}
 		record, damage := agreed.Decode(stored.Parts, cluster, v.Name)
 		if err := cmp.Or(err, damage); err != nil {
 			return nil, fmt.Errorf("the agreed definitions of vhost '%s': %w", v.Name, err)

@@ -3,7 +3,7 @@
 //
 // Guarantees: a migration continues after a restart or a failover, on the node that leads its vhost's
 // group. A trial becomes a migration only after its copies are removed or accepted. No listing has a password.
-// A restored cluster does not contact RabbitMQ until an operator defines the migration again.
+// The migrations of a restored cluster do not contact RabbitMQ until it goes live.
 //
 // Not guaranteed: that the counters last when a migration changes its mode or its node.
 //

@@ -1,6 +1,7 @@
 package migrations
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin/migrate"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge/migration"
 	"github.com/understudy-mq/understudy/internal/longlock"
 )
@@ -30,9 +32,10 @@ type remotes struct {
 	byKey map[[3]string]*remote
 }
 
-// join returns a remote, and a function that the migration calls at its end.
-func (all *remotes) join(user, password, url string) (r *remote, leave func()) {
-	key := [3]string{user, password, url}
+// join returns a migration's remote, and a function that the migration calls at its end.
+func (all *remotes) join(there bridge.Broker, adminURL string) (r *remote, leave func()) {
+	user, password := there.Login()
+	key := [3]string{user, password, cmp.Or(adminURL, there.PlainAdminURL())}
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if all.byKey == nil {
@@ -78,4 +81,25 @@ func (s *Service) review(r *remote, there migration.End, vhost string) func(cont
 		review.Here = new(r.here)
 		return review, nil
 	}
+}
+
+// startAgeMax is the age up to which the start of a migration uses the listings of another. A command starts many vhosts in a row.
+const startAgeMax = 5 * time.Second
+
+// requireCarried refuses a migration with queues that it cannot carry, unless it accepts them.
+func (s *Service) requireCarried(ctx context.Context, vhost, owner string, x api.NewMigration) error {
+	from, _ := bridge.ParseBroker(x.From, nil) // it has been checked
+	return migrate.RequireCarried(x, cmp.Or(from.Vhost(), vhost), func() (*migrate.Examined, error) {
+		there, _, release, err := s.ends(vhost, owner, x)
+		if err != nil {
+			return nil, err
+		}
+		defer release()
+		r, leave := s.remotes.join(there.Broker, x.FromAdmin)
+		defer leave()
+		_, err = s.review(r, there, vhost)(ctx, startAgeMax)
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		return r.there, err
+	})
 }

@@ -1,7 +1,6 @@
 package migrations
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"math"
@@ -64,22 +63,23 @@ func (s *Service) runUntilSuspended(ctx context.Context, job bridge.MigrationJob
 	if err := json.Unmarshal([]byte(job.Value), &x); err != nil {
 		return err
 	}
-	restore, err := lastRestore(s.o.Groups)
-	if err != nil {
-		return err
+	paused := ""
+	if job.Held {
+		paused = api.HeldReason
+	} else if x.Restore != s.o.Groups.Parameter(olderRestore) {
+		paused = "an older release has restored this cluster from a backup: repeat understudy migrate start, or run understudy migrate stop"
 	}
 	there, here, release, err := s.ends(job.Vhost, job.User, x.NewMigration)
 	if err != nil {
 		return err
 	}
 	defer release()
-	user, password := there.Broker.Login()
-	remote, leave := s.remotes.join(user, password, cmp.Or(x.FromAdmin, there.Broker.PlainAdminURL()))
+	remote, leave := s.remotes.join(there.Broker, x.FromAdmin)
 	defer leave()
 	return migration.New(migration.Options{
 		There: there, Here: here,
 		Mode: x.Mode, Queues: x.Queues, Prefetch: x.Prefetch,
-		ID: job.VhostID, Restored: x.Restore != restore,
+		ID: job.VhostID, Paused: paused,
 		Records: records{s.o.Cluster, job.Vhost}, Run: x.Run,
 		Review: s.review(remote, there, job.Vhost), Owner: job.User, Load: &remote.load,
 		ListRemainder: true, Report: job.Report, Logger: s.o.Logger.With("vhost", job.Vhost),

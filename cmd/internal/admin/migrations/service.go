@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/accounts"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
@@ -44,10 +45,13 @@ func New(o Options) *Service {
 	return s
 }
 
+// olderRestore is a hidden global parameter that identifies the last restore by 0.7.0 or older, which has paused the migrations.
+const olderRestore = "\x00migration/restore"
+
 // definition is the stored form of a migration.
 type definition struct {
 	api.NewMigration
-	Restore string     `json:"restore,omitempty"` // the result of lastRestore when an operator defined it
+	Restore string     `json:"restore,omitempty"` // the value of olderRestore when an operator defined it
 	Run     agreed.Run `json:"run,omitempty"`
 }
 
@@ -70,9 +74,7 @@ func (s *Service) SetMigration(ctx context.Context, by, vhost string, x api.NewM
 		return err
 	case defines:
 		owner = ""
-		if restore, err = lastRestore(s.o.Groups); err != nil {
-			return api.Unavailable{Err: err}
-		}
+		restore = s.o.Groups.Parameter(olderRestore)
 	case old.Mode == "":
 		return api.NotFound{Err: fmt.Errorf("vhost '%s' has no migration: start one with understudy migrate start", vhost)}
 	default:
@@ -84,7 +86,17 @@ func (s *Service) SetMigration(ctx context.Context, by, vhost string, x api.NewM
 		return err
 	}
 	if slices.Contains(trialModes, x.Mode) && !slices.Contains(trialModes, old.Mode) {
-		if err := cmp.Or(s.requireEmpty(ctx, vhost), s.requireUnused(ctx, vhost)); err != nil {
+		if err := s.requireEmpty(ctx, vhost); err != nil {
+			return err
+		}
+		if err := s.requireUnused(ctx, vhost); err != nil {
+			return err
+		}
+	}
+	continues := slices.Contains(moveModes, old.Mode) && x.From == old.From && x.Queues == old.Queues
+	if slices.Contains(moveModes, x.Mode) && !continues {
+		acting := accounts.ActingUser(ctx, by)
+		if err := s.requireCarried(ctx, vhost, cmp.Or(owner, acting), x); err != nil {
 			return err
 		}
 	}

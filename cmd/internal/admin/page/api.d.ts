@@ -427,6 +427,13 @@ declare namespace api {
     cluster: string;
     until: string;
   }
+  interface BackupFile {
+    name: string;
+    bytes: number;
+    written: string;
+    archived?: boolean;
+    fault?: string;
+  }
   interface Shovel {
     name: string;
     vhost: string;
@@ -591,6 +598,7 @@ declare namespace api {
     kind: string;
     vhost?: string;
     name: string;
+    ends_logins?: boolean;
   }
   interface DefinedUser extends NewUser {
     limits: Record<string, number>;
@@ -961,6 +969,7 @@ declare namespace api {
   interface VhostMode {
     vhost: string;
     mode: string;
+    on_loss?: string;
     in_force: string;
     policy?: string;
     standby?: string;
@@ -1025,9 +1034,11 @@ declare namespace api {
     limit?: number;
     after?: string;
     bodies?: boolean;
+    destinations?: boolean;
   }
   interface MessageHistory {
     vhost: string;
+    conditions: string;
     messages: FoundMessage[];
     from: number;
     until: number;
@@ -1050,6 +1061,7 @@ declare namespace api {
     now: MessageEvent[];
     notes: string[];
     message?: Message;
+    destinations?: string[];
   }
   interface MessageEvent {
     time: number;
@@ -1072,6 +1084,8 @@ declare namespace api {
     refs: string[];
     since?: number;
     to_queue?: string;
+    destinations?: string[];
+    run?: string;
     records?: number[][];
     former?: FormerState[];
     skip_missing?: boolean;
@@ -1090,6 +1104,7 @@ declare namespace api {
     count: number;
     missing?: number;
     repeated?: number;
+    not_lost?: number;
     error?: string;
   }
   type Bool = boolean;
@@ -1164,7 +1179,7 @@ declare namespace api {
     from_admin?: string;
     queues?: string;
     prefetch?: number;
-    allow_auto_delete?: boolean;
+    accept_not_carried?: string;
   }
   interface Migration {
     vhost: string;
@@ -1207,9 +1222,11 @@ declare namespace api {
   interface Move {
     to: string;
     back: boolean;
+    purge?: boolean;
     numbers: number[];
     reason: string;
     from: string;
+    preview?: string;
     until: number;
   }
   interface Moved {
@@ -1217,6 +1234,8 @@ declare namespace api {
     queues: MovedTo[];
     more: boolean;
     until: number;
+    total: number;
+    preview: string;
   }
   interface MovedTo {
     name: string;
@@ -1429,6 +1448,7 @@ declare namespace api {
     filter?: string;
     exchange?: string;
     after?: string;
+    preview?: string;
   }
   interface RetainedMessage {
     topic: string;
@@ -1452,6 +1472,8 @@ declare namespace api {
     forbidden: number;
     why?: string;
     next?: string;
+    total?: number;
+    preview?: string;
   }
   interface LinkSite {
     cluster: string;
@@ -1645,6 +1667,7 @@ declare namespace api {
     password_hash?: string;
     hashing_algorithm?: string;
     tags?: Tags;
+    overlap_seconds?: number;
   }
   interface BulkDelete {
     users: string[];
@@ -1697,6 +1720,17 @@ declare namespace api {
     tags?: Tags;
     default_queue_type?: string;
     dry_run?: boolean;
+    in_place?: boolean;
+    grants?: VhostGrant[];
+    replaces?: string;
+  }
+  interface VhostGrant extends Permission {
+    topics?: TopicPermission[];
+    created: number;
+  }
+  interface VhostReplacement {
+    id: string;
+    replaces: string;
   }
   interface VhostRestorePart {
     id: string;

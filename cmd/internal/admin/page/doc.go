@@ -7,8 +7,13 @@
 // health verdict, and data that could not be refreshed is never green. static/vendor has libraries
 // as their npm packages ship them; LICENSES.txt lists versions, licences and checksums.
 //
-// Not guaranteed: the names of the modules; only the routes after # are stable, such as
-// #/queues/%2F/orders. Browsers older than two years.
+// Data is loaded by useLive (live.js), and what a user starts runs in useAttempt (actions.js). Both
+// report a RequestError (http.js). Whole numbers keep every digit (json.js). A dialog reads its object
+// again before it saves, and refuses if the object has changed.
+//
+// Not guaranteed: that a dialog notices a change between that read and its own request; the names
+// of the modules (only the routes after # are stable, such as #/queues/%2F/orders); browsers
+// from before April 2025, which round large numbers.
 //
 // Concurrency: Serve may be called from any number of goroutines.
 package page

@@ -18,6 +18,11 @@ func (s *Service) noteUnusual() {
 func (s *Service) Summary() map[string]string {
 	values := maps.Clone(*s.unusual.Load())
 	maps.Copy(values, s.overrides())
+	for _, x := range s.o.Secrets {
+		if fingerprint := x.fingerprint(); fingerprint != "" {
+			values[fingerprintOf+x.name] = fingerprint
+		}
+	}
 	return values
 }
 
@@ -33,7 +38,10 @@ func (s *Service) Differences(summaries map[uint64]map[string]string) (found []a
 		for id, summary := range summaries {
 			value, ok := summary[name]
 			if !ok {
-				value = s.defaults[name]
+				value, ok = s.defaults[name]
+			}
+			if !ok { // the node has no such secret, or is of an older release
+				continue
 			}
 			values[api.NodeName(id)] = value
 			differs = differs || value != given[name]

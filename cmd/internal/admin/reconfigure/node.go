@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
@@ -27,6 +28,7 @@ type Options struct {
 	Apply func(before, after *config.Config)
 	// Overrides returns the values that administrators have set in place of settings, by name.
 	Overrides func() map[string]string
+	Secrets   []*Secret
 	// Traces is true if the node has a collector for traces.
 	Traces bool
 }
@@ -35,6 +37,7 @@ type Options struct {
 type Service struct {
 	o        Options
 	defaults map[string]string
+	reloads  sync.Mutex                        // held during a reload, so that a secret in force is the one that is recorded
 	unusual  atomic.Pointer[map[string]string] // the comparable settings that differ from defaults
 }
 
@@ -88,7 +91,7 @@ func (s *Service) overrides() map[string]string {
 func (s *Service) ReloadOnSignal() { s.reload(reloadRequest{By: "SIGHUP", Principal: audit.Node}) }
 
 func (s *Service) reload(q reloadRequest) outcome {
-	result, err := s.o.Live.Reload(q.DryRun, s.apply)
+	result, err := s.reloadFiles(q.DryRun)
 	if err != nil {
 		text := safetext.Redact(err.Error())
 		if !q.DryRun { // the errors may quote the file, so their key is not one that support bundles include
@@ -105,6 +108,23 @@ func (s *Service) reload(q reloadRequest) outcome {
 		s.record(q, result)
 	}
 	return outcome{Reloaded: result}
+}
+
+func (s *Service) reloadFiles(dryRun bool) (result api.Reloaded, err error) {
+	s.reloads.Lock()
+	defer s.reloads.Unlock()
+	secrets, err := s.readSecrets()
+	if err != nil {
+		return result, err
+	}
+	result, err = s.o.Live.Reload(dryRun, s.apply)
+	if errors.Is(err, config.ErrNoFile) && len(secrets) > 0 {
+		result.Notes = []string{"the node has no settings file, so only the files of its secrets were read"}
+	} else if err != nil {
+		return result, err
+	}
+	err = s.useSecrets(secrets, dryRun, &result)
+	return result, err
 }
 
 func (s *Service) apply(before, after *config.Config) {

@@ -23,7 +23,7 @@ const recheckPause = 15 * time.Second
 func (s *Service) recheckPassword(ctx context.Context, secret string, x knownLogin) error {
 	password, err := loginCipher(secret, forPassword).Open(nil, nil, x.password, nil)
 	if err != nil {
-		return errors.New("the login began on an older version, and its password cannot be checked again")
+		return errors.New("the login has no password that can be checked again")
 	}
 	if time.Now().Before(x.recheckAt) {
 		return nil
@@ -36,9 +36,7 @@ func (s *Service) recheckPassword(ctx context.Context, secret string, x knownLog
 		return nil
 	case errors.As(err, &refusal):
 		s.log.Info("the directory has ended a browser login", "user", x.user, "reason", refusal.Reason)
-		x.ended = true
-		x.password = nil
-		s.syncLogins(context.WithoutCancel(ctx), []Login{x.told(time.Now(), hashOf(secret))})
+		s.EndLogin(ctx, secret)
 	case err == nil && who.Principal() != x.principal():
 		return errOtherUser
 	}

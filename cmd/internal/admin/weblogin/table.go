@@ -19,13 +19,13 @@ import (
 type Login struct {
 	Hash   string `json:"hash"`            // the hash of the secret, which only the browser has
 	User   string `json:"user,omitempty"`  // "" requests the receiver's record of this login
-	Owner  string `json:"owner,omitempty"` // the principal of a token or LDAP user; version 0.3.0 omits it
+	Owner  string `json:"owner,omitempty"` // the principal of a token or LDAP user
 	Proof  string `json:"proof,omitempty"`
 	AgeMS  int64  `json:"age_ms,omitempty"`
 	IdleMS int64  `json:"idle_ms,omitempty"`
 	Ended  bool   `json:"ended,omitempty"`
 	// Password is the password that an LDAP server has accepted. It is encrypted with the cookie's
-	// secret, which no node stores. Members that run version 0.3.0 omit it.
+	// secret, which no node stores.
 	Password []byte `json:"password,omitempty"`
 	// External has the identity of a token or LDAP user. It can be large, so it is sent only when it
 	// is new, or requested.
@@ -60,7 +60,7 @@ type knownLogin struct {
 // principal returns the unique identifier of the login's user.
 func (l *knownLogin) principal() string {
 	if l.proof == externalProof {
-		return cmp.Or(l.owner, externalProof+":"+l.user) // an older member's report has only the name
+		return l.owner
 	}
 	return auth.Principal(l.user, "")
 }
@@ -92,7 +92,7 @@ func (l *table) exchange(now time.Time, told []Login) (answer []Login) {
 // merged returns the login combined with another node's record of it.
 func (l *knownLogin) merged(now time.Time, x Login) knownLogin {
 	is := knownLogin{
-		user: x.User, owner: cmp.Or(l.owner, x.Owner), proof: x.Proof, ended: x.Ended || l.ended, recheckAt: l.recheckAt,
+		user: x.User, owner: x.Owner, proof: x.Proof, ended: x.Ended || l.ended, recheckAt: l.recheckAt,
 		begun: now.Add(-time.Duration(x.AgeMS) * time.Millisecond), used: now.Add(-time.Duration(x.IdleMS) * time.Millisecond),
 	}
 	if l.used.After(is.used) {
@@ -100,10 +100,7 @@ func (l *knownLogin) merged(now time.Time, x Login) knownLogin {
 	}
 	if !is.ended {
 		is.external = newer(l.external, x.External)
-		is.password = l.password
-		if is.password == nil {
-			is.password = x.Password
-		}
+		is.password = x.Password
 	}
 	if x.External != nil {
 		is.owner = x.External.Owner

@@ -120,11 +120,10 @@ func TestAnIdleLoginMakesWayFirst(t *testing.T) {
 	}
 }
 
-func TestAnOlderMembersReportKeepsThePasswordAndTheOwner(t *testing.T) {
+func TestALoginKeepsItsPasswordUntilItEnds(t *testing.T) {
 	var l table
 	now := time.Now()
 	l.exchange(now, []Login{{Hash: "h", User: "u", Proof: externalProof, Owner: "ldap:uid=u", Password: []byte("sealed")}})
-	l.exchange(now, []Login{{Hash: "h", User: "u", Proof: externalProof}})
 	if x := l.all(now)[0]; x.Owner != "ldap:uid=u" || string(x.Password) != "sealed" {
 		t.Errorf("%+v", x)
 	}

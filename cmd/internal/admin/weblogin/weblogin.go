@@ -5,8 +5,10 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"log/slog"
 	"net"
+	"strconv"
 	"strings"
 	"time"
 
@@ -95,9 +97,15 @@ func hashOf(secret string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// proofOf returns a hash that changes when a user's password or tags change.
+// proofOf returns a hash that changes when a user's password or tags change. Without the revision,
+// changing them back would revive the logins that have ended. Until there is one, the hash must be
+// that of 0.7.0, whose nodes check the same logins.
 func proofOf(u auth.User) string {
-	return hashOf(strings.Join(append([]string{u.Algorithm, u.PasswordHash}, u.Tags...), "\x00"))
+	parts := append([]string{u.Algorithm, u.PasswordHash}, u.Tags...)
+	if u.Revised != 0 {
+		parts = append(parts, strconv.FormatUint(u.Revised, 10))
+	}
+	return hashOf(strings.Join(parts, "\x00"))
 }
 
 // BeginLogin returns the secret of a new login of an authenticated caller, or "" if the caller is
@@ -143,6 +151,8 @@ func (s *Service) LoggedIn(ctx context.Context, secret string, peer net.Addr) (a
 		who, err := s.externalUser(ctx, secret, x)
 		if err == nil && x.password != nil {
 			err = s.recheckPassword(ctx, secret, x)
+		} else if errors.As(err, new(*ldap.Refusal)) { // otherwise the login would return with the account
+			s.EndLogin(ctx, secret)
 		}
 		if err != nil {
 			s.log.Debug("a browser login is not valid", "user", x.user, "error", err)
@@ -201,7 +211,8 @@ func (s *Service) EndLogin(ctx context.Context, secret string) (grant []byte) {
 	x := s.findLogin(ctx, hash)
 	if x.user != "" {
 		x.ended = true
-		s.syncLogins(ctx, []Login{x.told(time.Now(), hash)})
+		x.password = nil
+		s.syncLogins(context.WithoutCancel(ctx), []Login{x.told(time.Now(), hash)})
 	}
 	return x.external.grant(secret)
 }

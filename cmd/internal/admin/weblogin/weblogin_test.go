@@ -23,7 +23,7 @@ func start(c *groupstest.Cluster, users ...*entry.UserPut) (all []*Service) {
 			Logger:     n.Log,
 		}))
 	}
-	c.Start(entry.Level)
+	c.Start()
 	for _, u := range users {
 		c.Apply(groups.System, u)
 	}
@@ -61,7 +61,6 @@ func TestALoopbackUsersLoginIsValidOnlyFromTheNodesHost(t *testing.T) {
 	})
 }
 
-// A member that runs version 0.3.0 keeps no password with a login.
 func TestADirectoryUsersLoginIsInvalidWithoutAPasswordToCheck(t *testing.T) {
 	groupstest.Run(t, 1, func(t *testing.T, c *groupstest.Cluster) {
 		s := start(c, &entry.UserPut{Name: "ursula"})[0]

@@ -2,7 +2,6 @@ package migration
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -185,7 +184,10 @@ func (c Catalog) topology(ctx context.Context) (*topology, error) {
 	if err := c.read(ctx, Bindings, &bindings); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(c.read(ctx, Queues, &queues), c.read(ctx, Exchanges, &exchanges)); err != nil {
+	if err := c.read(ctx, Queues, &queues); err != nil {
+		return nil, err
+	}
+	if err := c.read(ctx, Exchanges, &exchanges); err != nil {
 		return nil, err
 	}
 	t := newTopology()

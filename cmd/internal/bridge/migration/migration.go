@@ -60,8 +60,8 @@ type Options struct {
 	Prefetch    int
 	// ID names the migration's own queues. The default is made of the cluster's id, which a failover changes.
 	ID string
-	// Restored pauses a migration that comes from a backup. It does not contact RabbitMQ, not even to stop.
-	Restored bool
+	// Paused, unless it is empty, is why the migration does not contact RabbitMQ, not even to stop.
+	Paused string
 	// ListRemainder adds the clients and messages of the broker that is being left to the status.
 	ListRemainder bool
 	// Records keeps the agreed definitions across restarts, and Run identifies this migration in them. Records may be nil.
@@ -115,9 +115,8 @@ func (m *Migration) Run(ctx context.Context) error {
 		m.CleanUp(ctx, 3*bridge.SettleTimeout)
 		return m.awaitNoCopies(ctx)
 	}
-	if m.o.Restored {
-		m.o.Report(m.status(bridge.Stopped, "it is paused, because this cluster was restored from a backup: "+
-			"repeat understudy migrate start (or try) if this cluster replaces the original, and otherwise run understudy migrate stop"))
+	if m.o.Paused != "" {
+		m.o.Report(m.status(bridge.Stopped, m.o.Paused))
 		<-ctx.Done()
 		return context.Cause(ctx)
 	}
@@ -158,7 +157,7 @@ func (m *Migration) emptied() side {
 // CleanUp empties and deletes the migration's own queues at both brokers. It waits up to lockTimeout for a
 // migration that is still stopping. The queues of an unreachable broker are left to expire.
 func (m *Migration) CleanUp(ctx context.Context, lockTimeout time.Duration) {
-	if m.o.Restored {
+	if m.o.Paused != "" {
 		return // the original cluster may still use them
 	}
 	p, err := m.connect(ctx)

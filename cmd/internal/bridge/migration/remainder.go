@@ -1,7 +1,6 @@
 package migration
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -51,7 +50,13 @@ func (r *Remainder) addHoldings(ctx context.Context, e End, control *bridge.Cont
 		}
 	)
 	c := e.Catalog
-	if err := cmp.Or(c.read(ctx, Nodes, &nodes), c.read(ctx, Exchanges, &exchanges), c.read(ctx, Queues, &queues)); err != nil {
+	if err := c.read(ctx, Nodes, &nodes); err != nil {
+		return err
+	}
+	if err := c.read(ctx, Exchanges, &exchanges); err != nil {
+		return err
+	}
+	if err := c.read(ctx, Queues, &queues); err != nil {
 		return err
 	}
 	for _, n := range nodes {

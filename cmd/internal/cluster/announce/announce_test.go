@@ -12,7 +12,7 @@ import (
 
 func TestBoundQueuesGetOneAnnouncementForEachChangeOfTheHosts(t *testing.T) {
 	groupstest.Run(t, 3, func(t *testing.T, c *groupstest.Cluster) {
-		c.Start(entry.Level)
+		c.Start()
 		first := c.Nodes[0]
 		bind := &entry.QueueBind{Binding: entry.Binding{Ref: groupstest.Channel, Source: "amq.session", Destination: "q", Key: "hosts"}}
 		first.Client("user").Apply(&entry.QueueDeclare{Ref: groupstest.Channel, Name: "q", Durable: true}, bind)

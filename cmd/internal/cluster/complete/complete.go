@@ -1,7 +1,6 @@
 package complete
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -18,7 +17,11 @@ func Missing(set *groups.Set) (list []api.IncompleteReplica) {
 		if len(s.Voters) > 0 && !slices.Contains(slices.Concat(s.Voters, s.OutgoingVoters), set.Self()) {
 			continue
 		}
-		if reason := cmp.Or(missingEntries(set, s), missingMessages(set, s.Group)); reason != "" {
+		reason := missingEntries(set, s)
+		if reason == "" {
+			reason = missingMessages(set, s.Group)
+		}
+		if reason != "" {
 			list = append(list, api.IncompleteReplica{Group: s.Group, Reason: reason, Blocked: s.Durability.Obstacle != ""})
 		}
 	}

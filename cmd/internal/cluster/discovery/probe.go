@@ -56,19 +56,24 @@ func (p Prober) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Method != http.MethodGet {
 		return nil, errors.New("another node can only be checked")
 	}
+	return p.inquire(r, question{Probe: r.URL.RequestURI()})
+}
+
+// inquire sends a question that stands for a request, and returns the response.
+func (p Prober) inquire(r *http.Request, q question) (*http.Response, error) {
 	p.Transport.Logger = slog.New(slog.DiscardHandler)
 	dialler, err := transport.Start(p.Transport)
 	if err != nil {
 		return nil, err
 	}
 	defer dialler.Close()
-	text, _ := json.Marshal(question{Probe: r.URL.RequestURI()}) // the type has nothing that can fail
+	text, _ := json.Marshal(q) // the type has nothing that can fail
 	if text, err = dialler.Inquire(r.Context(), p.Address, text); err != nil {
 		return nil, err
 	}
 	var result probeResult
 	if json.Unmarshal(text, &result) != nil || result.Status == 0 {
-		return nil, errors.New("the node runs an older version, which answers no checks on its peer port")
+		return nil, errors.New("the node's answer to the check is malformed")
 	}
 	body := io.NopCloser(bytes.NewReader(result.Body))
 	return &http.Response{StatusCode: result.Status, Status: http.StatusText(result.Status), Body: body, ContentLength: -1, Request: r}, nil

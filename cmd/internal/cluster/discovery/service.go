@@ -148,6 +148,8 @@ type question struct {
 	Returning bool `json:"returning,omitempty"`
 	// Probe is the path and the query of a probe, which has no other field.
 	Probe string `json:"probe,omitempty"`
+	// Joiner is the request of a Joiner, which has no other field.
+	Joiner *joinRequest `json:"joiner,omitempty"`
 }
 
 // answer is a node's response to a question. Its fields must stay too.

@@ -2,7 +2,6 @@ package drain
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -83,9 +82,9 @@ func (s *Service) End(ctx context.Context, id string) {
 // askAll reports whether every node that can have clients has finished a step.
 func (s *Service) askAll(ctx context.Context, op Operation, step string, jobsUntil time.Time) bool {
 	nodes, done := s.registeredNodes()
-	answers, failed := stepMethod.CallAll(ctx, s.o.Groups.Peers(), nodes, request{op, step, time.Until(jobsUntil).Milliseconds()})
+	answers, _ := stepMethod.CallAll(ctx, s.o.Groups.Peers(), nodes, request{op, step, time.Until(jobsUntil).Milliseconds()})
 	for _, node := range nodes {
-		done = done && (answers[node] || errors.Is(failed[node], peer.ErrUnknownMethod))
+		done = done && answers[node]
 	}
 	return done
 }

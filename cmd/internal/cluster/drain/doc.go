@@ -5,8 +5,8 @@
 // is stored up to its answer to the close, except for the publishes whose confirms it still awaits
 // then. Every wait is limited. A node whose coordinator has failed admits clients again by itself.
 //
-// Not guaranteed: anything for the clients of a node that runs an older version or has no quorum, or
-// for input that arrives after the close's timeout.
+// Not guaranteed: anything for the clients of a node that has no quorum, or for input
+// that arrives after the close's timeout.
 //
 // Concurrency: safe from any goroutine.
 package drain

@@ -161,7 +161,7 @@ func (s *Service) mayStillAnswer(node uint64, err error) bool {
 	switch {
 	case err == nil || errors.Is(err, context.DeadlineExceeded):
 		return true
-	case errors.Is(err, peer.ErrUnknownMethod) || s.hasAnnouncedStop(node):
+	case s.hasAnnouncedStop(node):
 		return false
 	case finished && incarnation == s.own.told[node]: // it was told once, and has probably stopped too
 		return false

@@ -2,7 +2,6 @@ package drain
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -78,13 +77,7 @@ func (s *Service) countVoters(ctx context.Context, ids []uint64, timeout time.Du
 		nodes = append(nodes, members[id]...)
 	}
 	slices.Sort(nodes)
-	var failed map[uint64]error
-	v.responses, failed = voterMethod.CallAll(ctx, s.o.Groups.Peers(), slices.Compact(nodes), peer.None{})
-	for node, err := range failed {
-		if errors.Is(err, peer.ErrUnknownMethod) { // otherwise each stop of an upgrade would close clients
-			v.responses[node] = voterState{CaughtUp: ids}
-		}
-	}
+	v.responses, _ = voterMethod.CallAll(ctx, s.o.Groups.Peers(), slices.Compact(nodes), peer.None{})
 	for node, state := range v.responses {
 		for other, via := range state.Relays {
 			if v.responses[via].Stopping || s.hasAnnouncedStop(via) {

@@ -133,7 +133,7 @@ func (d *difference) exchange(have, want *core.ExchangeInfo) {
 		Internal:   want.Internal,
 		Arguments:  want.Arguments,
 	}
-	if want.Hashing != entry.HashingByQueueID { // that is a copy's default, and older versions cannot read a method
+	if want.Hashing != entry.HashingByQueueID { // that is a copy's default
 		declare.Hashing = want.Hashing
 	}
 	push(&d.added, declare)

@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication"
+	"github.com/understudy-mq/understudy/replication/transport"
 )
 
 // View calls read with a group's state if this node has a replica, and reports whether it has. The
@@ -152,13 +155,13 @@ func (s *Set) ProposeLocal(id uint64, cmd entry.Command) error {
 	if err != nil {
 		return err
 	}
-	return g.ControlLocal(entry.Append(nil, cmd))
+	return g.ControlLocal(encodeLocal(id, cmd))
 }
 
 // CommitLocal repeatedly proposes a command about this cluster itself, which a standby accepts too,
 // until done returns true or ctx ends.
 func (s *Set) CommitLocal(ctx context.Context, id uint64, cmd entry.Command, done func() bool) error {
-	return s.insist(ctx, id, (*replication.Group).ControlLocal, entry.Append(nil, cmd), done)
+	return s.insist(ctx, id, (*replication.Group).ControlLocal, encodeLocal(id, cmd), done)
 }
 
 // Commit proposes idempotent commands again and again, until done returns true or ctx ends. done
@@ -201,14 +204,14 @@ func (s *Set) Await(ctx context.Context, id uint64, holds func() bool) error {
 	if err != nil {
 		return err
 	}
-	for pause := firstPoll; ; pause = min(2*pause, slowPoll) {
+	for pauses := task.Doubling(firstPoll, slowPoll); ; {
 		changed := g.Changed() // before holds, so that no change is missed
 		if holds() {
 			return nil
 		}
 		var poll <-chan time.Time
 		if !s.Replica(id).current() {
-			poll = time.After(pause)
+			poll = time.After(pauses.NextBackOff())
 		}
 		select {
 		case <-changed:
@@ -221,6 +224,11 @@ func (s *Set) Await(ctx context.Context, id uint64, holds func() bool) error {
 
 // NotServing returns the reason why a group has no leader here, or has not registered this node.
 func (s *Set) NotServing(id uint64) error {
+	for _, f := range s.node.Faults() {
+		if strings.Contains(f.Detail, transport.OlderRelease) {
+			return errors.New(f.Cause())
+		}
+	}
 	status := s.Status(id)
 	reachable := 0
 	for _, voter := range status.Voters {

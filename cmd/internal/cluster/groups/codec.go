@@ -12,7 +12,9 @@ func Codec() replication.Codec {
 		AppendHeader:    entry.AppendHeader,
 		AppendBatch:     entry.AppendBatch,
 		AppendBatchHead: entry.AppendBatchHead,
-		NodeUp:          func(node, nonce uint64) []byte { return entry.Append(nil, &entry.NodeUp{Node: node, Nonce: nonce}) },
+		NodeUp: func(group, node, nonce uint64) []byte {
+			return withFloor(group, &entry.NodeUp{Node: node, Nonce: nonce})
+		},
 		NodeDown: func(node, incarnation uint64) []byte {
 			return entry.Append(nil, &entry.NodeDown{Node: node, Incarnation: incarnation})
 		},
@@ -26,12 +28,22 @@ func Codec() replication.Codec {
 	}
 }
 
-// RaiseLevel encodes the commands that raise a group's feature level. A data group also begins to watch for
-// stalls as soon as it can, because replication proposes each Tick when it is due.
-func RaiseLevel(group, level uint64) []byte {
-	commands := entry.Append(nil, &entry.LevelRaise{Level: uint8(level)})
-	if group != System && feature.FairTimers.In(level) {
+// withFloor encodes a command, and then a rise to feature.Floor. A node submits nothing before it has registered, and
+// its registration has this rise, so no client is served at a lower level. The rise comes second, because it derives a
+// new deployment's id from the nonces of the registered nodes.
+func withFloor(group uint64, cmd entry.Command) []byte {
+	commands := entry.Append(entry.Append(nil, cmd), &entry.LevelRaise{Level: feature.Floor})
+	if group != System { // replication proposes each Tick when it is due, so a data group can watch for stalls
 		commands = entry.Append(commands, &entry.WatchStalls{})
 	}
 	return commands
+}
+
+// encodeLocal encodes a command about the cluster itself. A fenced group ignores the rise in a registration, so a command
+// that lifts a fence repeats it. Otherwise the group would serve at the level at which it was fenced.
+func encodeLocal(group uint64, cmd entry.Command) []byte {
+	if k := cmd.Kind(); k == entry.KindLinkRevive || k == entry.KindLinkFenceCancel {
+		return withFloor(group, cmd)
+	}
+	return entry.Append(nil, cmd)
 }

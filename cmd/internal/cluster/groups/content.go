@@ -27,7 +27,7 @@ const (
 
 var errRequest = errors.New("malformed request")
 
-// Remote implements session.Fetcher.
+// Remote implements session.Contents.
 func (r *Replica) Remote() bool { return !r.Current() }
 
 // Content reads a stored message: from this node's replica if that has it, else from another.
@@ -82,7 +82,7 @@ func (r *Replica) hasApplied(index uint64) bool {
 	return index <= applied
 }
 
-// FetchContents implements session.Fetcher.
+// FetchContents implements session.Contents.
 func (r *Replica) FetchContents(contents []message.Part) (list [][]byte, err error) {
 	return r.fetchContents(context.Background(), contents)
 }
@@ -173,7 +173,7 @@ func parseParts(b []byte) (parts []message.Part) {
 
 var storedQuery = NewQuery("stored", func(m *core.Machine, x session.Stored) bool { return x.In(m) })
 
-// Has implements session.Finder. If no replica responds, the object counts as missing, so the
+// Has implements session.Contents. If no replica responds, the object counts as missing, so the
 // client is refused as if it were creating it.
 func (r *Replica) Has(x session.Stored) bool {
 	there, _ := storedQuery.Ask(context.Background(), r.set, r.ID, x)

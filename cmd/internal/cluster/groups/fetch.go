@@ -76,12 +76,12 @@ func (r *Replica) Summary() *core.Summary {
 // Fetch sends a request to a group's replicas, and retries while none can respond yet, until ctx
 // ends.
 func (r *Replica) Fetch(ctx context.Context, q Request) ([]byte, error) {
-	for pause := 2 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
+	for pauses := task.Doubling(2*time.Millisecond, 250*time.Millisecond); ; {
 		response, err := r.TryFetch(ctx, q)
 		if !errors.Is(err, ErrLater) {
 			return response, err
 		}
-		if !task.Sleep(ctx, pause) {
+		if !task.Sleep(ctx, pauses.NextBackOff()) {
 			return nil, err
 		}
 	}

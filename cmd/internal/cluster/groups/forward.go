@@ -62,7 +62,8 @@ func (q *untypedQuery) search(
 			if node := s.nextReplica(id, tried[id], down); node != 0 && (node == s.self || ctx.Err() == nil) {
 				byNode[node] = append(byNode[node], id)
 			} else {
-				failed[id] = unavailable(id, cmp.Or(failed[id], ctx.Err(), s.firstDown(id, down)))
+				first := s.firstDown(id, down)
+				failed[id] = unavailable(id, cmp.Or(failed[id], ctx.Err(), first))
 			}
 		}
 		ids = nil

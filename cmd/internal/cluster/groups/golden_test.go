@@ -3,8 +3,8 @@ package groups
 import (
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/golden"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/testing/golden"
 )
 
 // Gob matches fields by name and type, and its bytes depend on the process, so a query is pinned by

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/core"
-	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // previewTimeout is how long a client's step waits for a quorum before it goes through the log.
@@ -13,10 +12,10 @@ const previewTimeout = time.Second
 
 var previewQuery = NewQuery("preview", (*core.Machine).Preview)
 
-// Preview implements session.Previewer. A node with a replica looks there first, so that a step
+// Preview implements session.Submitter. A node with a replica looks there first, so that a step
 // which needs the log anyway does not wait for a quorum twice.
 func (r *Replica) Preview(q core.PreviewRequest) core.Preview {
-	if !r.registered.Load() || (!r.Local() && !feature.Preview.In(r.set.Level(r.ID))) {
+	if !r.registered.Load() {
 		return core.Preview{}
 	}
 	q.Now = r.set.Now(r.ID).UnixMilli()

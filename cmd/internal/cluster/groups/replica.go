@@ -34,12 +34,8 @@ func (s *Set) newReplica(id uint64) *Replica {
 }
 
 var (
-	_ session.Submitter  = (*Replica)(nil)
-	_ session.Fetcher    = (*Replica)(nil)
-	_ session.Previewer  = (*Replica)(nil)
-	_ session.Finder     = (*Replica)(nil)
-	_ session.Joiner     = (*Replica)(nil)
-	_ replication.Feeder = (*store.Group)(nil)
+	_ session.Submitter = (*Replica)(nil)
+	_ session.Contents  = (*Replica)(nil)
 )
 
 var errStarting = errors.New("node is starting")
@@ -69,7 +65,7 @@ func (r *Replica) Submit(commands []byte, n int) error {
 	return errStarting
 }
 
-// SubmitJoined implements session.Joiner.
+// SubmitJoined implements session.Submitter.
 func (r *Replica) SubmitJoined(pieces [][]byte, n int) error {
 	if g := r.Raft(); g != nil {
 		return g.SubmitJoined(pieces, n)
@@ -85,7 +81,7 @@ func (r *Replica) SubmitLater(commands []byte, n int) error {
 	return errStarting
 }
 
-// SubmitRelaxed implements session.Relaxer.
+// SubmitRelaxed implements session.Submitter.
 func (r *Replica) SubmitRelaxed(commands []byte, n int, later bool) error {
 	if g := r.Raft(); g != nil {
 		return g.SubmitRelaxed(commands, n, later)

@@ -13,7 +13,6 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/store"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -242,7 +241,7 @@ func (s *Set) Awaited(id uint64) bool {
 		return false
 	}
 	status, since := s.Status(id), s.joinedAt.Load()
-	placed := len(status.Voters)+len(status.Learners) < len(s.Members()) && feature.Placement.In(s.Level(System))
+	placed := len(status.Voters)+len(status.Learners) < len(s.Members())
 	return status.Leader != 0 || !placed || since == nil || time.Since(*since) < leaderTimeout
 }
 

@@ -12,15 +12,13 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
 // levelInterval is the interval between checks whether the feature level can be raised.
 const levelInterval = time.Second
-
-// bootstrapInterval replaces levelInterval while a new cluster waits for its first feature level.
-const bootstrapInterval = 25 * time.Millisecond
 
 // downgradeWindow is how long nodes can be downgraded after the last one was upgraded.
 const downgradeWindow = 24 * time.Hour
@@ -32,12 +30,8 @@ type Options struct {
 	Logger    *slog.Logger
 	Reads     uint64 // the feature level that this node reads
 	ClusterID func() string
-	// Met is closed when the node first sees its cluster formed.
-	Met <-chan struct{}
 	// Formed reports whether the cluster has its id, its first vhost and its first user.
 	Formed func() bool
-	// Bootstrapping reports whether the cluster is new, and its clients wait for its first feature level.
-	Bootstrapping func() bool
 }
 
 // Service raises the cluster's feature level once all nodes and standbys read a higher one.
@@ -82,15 +76,20 @@ func (s *Service) readers() (members, standbys []api.Reads) {
 // that limits it, if any.
 func (s *Service) lowest(readers []api.Reads) (level uint64, by string) {
 	level = s.o.Reads
+	assumed := s.assumed()
 	for _, r := range readers {
-		if r.Level < level {
-			level, by = r.Level, r.Name
+		if reads := max(r.Level, assumed); reads < level {
+			level, by = reads, r.Name
 		}
 	}
 	return level, by
 }
 
-// MembersLevel returns the feature level that all members support, or 0 while one has not reported.
+// assumed returns the feature level that a member or standby must support to take part at all. A lower
+// report is outdated, and so is a missing one: its sender is down, and must not hold the others back.
+func (s *Service) assumed() uint64 { return max(feature.Floor, s.groups.Level(groups.System)) }
+
+// MembersLevel returns the feature level that all members support.
 func (s *Service) MembersLevel() uint64 {
 	members, _ := s.readers()
 	level, _ := s.lowest(members)
@@ -110,68 +109,46 @@ func (s *Service) Readable(data []byte) error {
 	level, members := s.o.Reads, s.groups.Members()
 	for _, a := range s.groups.Addresses() {
 		if slices.Contains(members, a.Node) {
-			level = min(level, a.Level)
+			level = min(level, max(a.Level, feature.Floor))
 		}
 	}
 	return entry.Readable(data, level)
 }
 
 // step raises the feature level whenever that is due, until all groups are at the highest level
-// that this node supports.
-func (s *Service) step(ctx context.Context) error {
-	select {
-	case <-s.o.Met:
-	case <-ctx.Done():
-		return nil
+// that this node supports. It returns an error if the data directory cannot record the level.
+func (s *Service) step(context.Context) error {
+	if !s.groups.IsStandby() && !s.groups.Fenced() {
+		s.raise(s.wanted())
 	}
-	if err := s.adjust(); err != nil {
+	if err := s.o.Dir.RaiseLevel(s.written()); err != nil {
 		return err
-	}
-	if s.o.Bootstrapping() {
-		return task.After(bootstrapInterval)
 	}
 	return task.AgainIf(slices.ContainsFunc(s.groups.All(), func(g uint64) bool { return s.groups.Level(g) < s.o.Reads }))
 }
 
-// adjust raises the feature level of the groups that this node leads when that is due. The data
-// groups follow the system group. It returns an error if the data directory cannot record the
-// level.
-func (s *Service) adjust() error {
-	err := s.o.Dir.RaiseLevel(s.written())
-	if !s.o.Formed() || s.groups.IsStandby() || s.groups.Fenced() {
-		return err
+// wanted returns the feature level that the groups should have now. The data groups follow the system group.
+func (s *Service) wanted() uint64 {
+	now := s.groups.Level(groups.System)
+	if !s.o.Formed() {
+		return now
 	}
 	level, by := s.raisable()
-	if !s.o.Bootstrapping() { // a new cluster's members have yet to report
-		if by != s.heldBy && by != "" {
-			s.log.Info("the feature level is limited by a node or standby that has not reported a newer one",
-				"all_read", level, "this_node_reads", s.o.Reads, "held_by", by)
-		}
-		s.heldBy = by
+	if by != s.heldBy && by != "" {
+		s.log.Info("the feature level is limited by a node or standby that has not reported a newer one",
+			"all_read", level, "this_node_reads", s.o.Reads, "held_by", by)
 	}
-	if !s.due(level) {
-		level = s.groups.Level(groups.System)
+	s.heldBy = by
+	if s.due(level) {
+		return level
 	}
-	s.raise(level)
-	return err
+	return now
 }
 
-// Unraised reports whether the cluster is new and has no feature level yet. A cluster created by
-// 0.1.0 does not count.
-func (s *Service) Unraised() bool {
-	id := s.o.Dir.Identity()
-	return id.Made != "" && !id.Joined && slices.ContainsFunc(s.groups.All(), func(g uint64) bool {
-		return s.groups.Known(g) && s.groups.Level(g) == 0
-	})
-}
-
-// due reports whether the cluster's feature level should be raised to level now: at once in a new
-// cluster, and otherwise at the scheduled time. The system group's leader schedules that time here.
+// due reports whether the cluster's feature level should be raised to level now, which is so from the
+// scheduled time on. The system group's leader schedules that time here.
 func (s *Service) due(level uint64) bool {
-	now := s.groups.Level(groups.System)
-	if now == 0 && s.Unraised() {
-		return true
-	}
+	now := s.assumed()
 	var next core.Rise
 	if level > now {
 		next = core.Rise{Level: level, From: s.groups.Now(groups.System).Add(downgradeWindow).UnixMilli()}
@@ -192,26 +169,6 @@ func (s *Service) due(level uint64) bool {
 	return false
 }
 
-// Of implements session.Options.Level. Each connection calls it, so the costly reason is left
-// out once the group has the newest level.
-func (s *Service) Of(group uint64) (level uint64, held string) {
-	if level = s.groups.Level(group); level < s.o.Reads {
-		held = s.levelHeld()
-	}
-	return level, held
-}
-
-// levelHeld returns why the feature level is not about to be raised, or "".
-func (s *Service) levelHeld() string {
-	if _, by := s.raisable(); by != "" {
-		return by + " runs an older version: upgrade it"
-	}
-	if from := time.UnixMilli(s.rise().From); from.After(s.groups.Now(groups.System)) {
-		return "the cluster can be downgraded until " + from.UTC().Format(time.RFC3339) + ", or until \"understudy upgrade finish\""
-	}
-	return ""
-}
-
 // rise returns the scheduled rise of the feature level.
 func (s *Service) rise() (r core.Rise) {
 	s.groups.View(groups.System, func(m *core.Machine) {
@@ -223,18 +180,17 @@ func (s *Service) rise() (r core.Rise) {
 	return r
 }
 
+// raise raises the groups that this node leads. Their first rise comes with a registration.
 func (s *Service) raise(level uint64) {
 	for _, r := range s.groups.Locals() {
-		g := r.ID
-		if !s.groups.Leads(g) || s.groups.Level(g) >= level {
+		g, from := r.ID, s.groups.Level(r.ID)
+		if !s.groups.Leads(g) || !s.groups.Registered(g) || from >= level {
 			continue
 		}
-		from, told := s.groups.Level(g), slog.LevelInfo
-		if from == 0 {
-			told = slog.LevelDebug // routine for a new group
+		if g == groups.System { // a data group also follows it when it is new, which is no upgrade
+			s.log.Info("raising the feature level, which every node supports", "from", from, "to", level)
 		}
-		s.log.Log(context.Background(), told, "raising the feature level, which every node supports", "group", g, "from", from, "to", level)
-		if err := r.Raft().Control(groups.RaiseLevel(g, level)); err != nil {
+		if err := s.groups.Propose(g, entry.Append(nil, &entry.LevelRaise{Level: uint8(level)})); err != nil {
 			s.log.Debug("proposal refused", "group", g, "error", err)
 		}
 	}
@@ -246,14 +202,6 @@ func (s *Service) written() (level uint64) {
 		level = max(level, s.groups.Level(g))
 	}
 	return level
-}
-
-// Record saves the feature level of a node that stops, because a start with a new encryption key
-// checks it. It does not wait for a stalled group.
-func (s *Service) Record() {
-	var level uint64
-	s.groups.TryView(groups.System, func(m *core.Machine) { level = m.Level() })
-	_ = s.o.Dir.RaiseLevel(level) // adjust tries again after the next start
 }
 
 // Status returns the feature levels for the API.

@@ -2,7 +2,6 @@ package levels
 
 import (
 	"errors"
-	"strings"
 	"testing"
 	"time"
 
@@ -12,16 +11,17 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
-// start runs a Service that reads entry.Level on every node. made is the release that has created the
-// data directories, and "" for 0.1.0.
-func start(t *testing.T, c *groupstest.Cluster, level uint8, made string) (all []*Service) {
-	c.Start(level)
-	met := make(chan struct{})
-	close(met)
+// The tests upgrade a cluster from the floor to the level after it.
+const old, next = feature.Floor, feature.Floor + 1
+
+// start runs a Service that reads the next level on every node.
+func start(t *testing.T, c *groupstest.Cluster) (all []*Service) {
+	c.Start()
 	for _, n := range c.Nodes {
-		dir, err := datadir.Open(nil, t.TempDir(), datadir.Program{Version: made, Level: entry.Level})
+		dir, err := datadir.Open(nil, t.TempDir(), datadir.Program{Level: next})
 		groupstest.Must(t, err)
 		t.Cleanup(func() {
 			n.Tasks.Stop()
@@ -29,14 +29,12 @@ func start(t *testing.T, c *groupstest.Cluster, level uint8, made string) (all [
 		})
 		groupstest.Must(t, dir.Claim(datadir.Identity{NodeID: n.Self(), Groups: 1}))
 		s := New(Options{
-			Groups:        n.Set,
-			Dir:           dir,
-			Logger:        n.Log,
-			Reads:         entry.Level,
-			ClusterID:     n.ClusterID,
-			Met:           met,
-			Formed:        func() bool { return true },
-			Bootstrapping: func() bool { return false },
+			Groups:    n.Set,
+			Dir:       dir,
+			Logger:    n.Log,
+			Reads:     next,
+			ClusterID: n.ClusterID,
+			Formed:    func() bool { return true },
 		})
 		n.Tasks.Start(s.Task())
 		all = append(all, s)
@@ -56,32 +54,29 @@ func atLevel(level uint64) func(*groupstest.Node) bool {
 	}
 }
 
-func TestANewClusterGetsTheLevelThatAllMembersReadAtOnce(t *testing.T) {
+func TestAMemberThatIsDownHoldsOnlyALaterLevelBack(t *testing.T) {
 	groupstest.Run(t, 2, func(t *testing.T, c *groupstest.Cluster) {
-		start(t, c, 0, "test")
-		report(c, 1, entry.Level)
-		if !atLevel(0)(c.Nodes[0]) {
-			t.Fatal("the level was raised before node 2 had reported")
+		s := start(t, c)[0]
+		report(c, 1, next)
+		report(c, 2, old-1)
+		if level, held := s.MembersLevel(), s.Upgrade(nil).HeldBy; level != old || len(held) != 1 {
+			t.Errorf("the members read %d, and %q hold the level back", level, held)
 		}
-		report(c, 2, entry.Level-1)
-		c.Await("the groups have the level of node 2", atLevel(entry.Level-1))
+		rise := entry.AppendBatch(entry.AppendHeader(nil, 1), 1, 0, 0, entry.Append(nil, &entry.LevelRaise{Level: old}))
+		groupstest.Must(t, s.Readable(rise))
 	})
 }
 
 func TestAnUpgradedClusterKeepsItsLevelUntilTheUpgradeIsFinished(t *testing.T) {
-	const old = entry.Level - 1
 	groupstest.Run(t, 2, func(t *testing.T, c *groupstest.Cluster) {
-		s := start(t, c, old, "")[0]
-		report(c, 1, entry.Level)
+		s := start(t, c)[0]
+		report(c, 1, next)
 		report(c, 2, old)
 		if err := s.FinishUpgrade(t.Context()); !errors.As(err, new(api.Conflict)) {
 			t.Errorf("finishing while node 2 is older: %v", err)
 		}
-		if level, held := s.Of(groupstest.Data); level != old || !strings.HasPrefix(held, "node 2 ") {
-			t.Errorf("the level is %d, because %q", level, held)
-		}
 
-		report(c, 2, entry.Level)
+		report(c, 2, next)
 		u := s.Upgrade([]string{"a", "b"})
 		if u.Level != old || u.At == nil || u.Readers[1].Version != "b" {
 			t.Fatalf("after the last node's upgrade: %+v", u)
@@ -91,23 +86,23 @@ func TestAnUpgradedClusterKeepsItsLevelUntilTheUpgradeIsFinished(t *testing.T) {
 		}
 
 		groupstest.Must(t, s.FinishUpgrade(t.Context()))
-		c.Await("the groups have the new level", atLevel(entry.Level))
-		if level := s.o.Dir.Identity().Level; level != entry.Level {
+		c.Await("the groups have the new level", atLevel(next))
+		if level := s.o.Dir.Identity().Level; level != next {
 			t.Errorf("the data directory records the level %d", level)
 		}
 	})
 }
 
 func TestAPostponementOutlastsANodesDowngrade(t *testing.T) {
-	const old, week = entry.Level - 1, 7 * 24 * time.Hour
+	const week = 7 * 24 * time.Hour
 	groupstest.Run(t, 2, func(t *testing.T, c *groupstest.Cluster) {
-		s := start(t, c, old, "")[0]
-		report(c, 1, entry.Level)
-		report(c, 2, entry.Level)
+		s := start(t, c)[0]
+		report(c, 1, next)
+		report(c, 2, next)
 		groupstest.Must(t, s.Postpone(t.Context(), week))
 		report(c, 2, old)
-		report(c, 2, entry.Level)
-		due := core.Rise{Level: entry.Level, From: time.Now().UnixMilli()} // as if the usual day had passed
+		report(c, 2, next)
+		due := core.Rise{Level: next, From: time.Now().UnixMilli()} // as if the usual day had passed
 		groupstest.Must(t, s.groups.System().Raft().Control(entry.Append(nil, due.Command(s.o.ClusterID()))))
 		time.Sleep(5 * levelInterval)
 		if u := s.Upgrade(nil); u.Level != old || u.At == nil || time.Until(time.UnixMilli(*u.At)) < week-time.Minute {
@@ -120,10 +115,10 @@ func TestAPostponementOutlastsANodesDowngrade(t *testing.T) {
 	})
 }
 
-func TestADataGroupWatchesForStallsOnceItsLevelAllows(t *testing.T) {
+func TestADataGroupWatchesForStalls(t *testing.T) {
 	groupstest.Run(t, 1, func(t *testing.T, c *groupstest.Cluster) {
-		start(t, c, 0, "test")
-		report(c, 1, entry.Level)
+		start(t, c)
+		report(c, 1, next)
 		c.Await("the group watches for stalls", func(n *groupstest.Node) (watches bool) {
 			n.View(groupstest.Data, func(m *core.Machine) { watches = m.WatchesStalls() })
 			return watches

@@ -10,7 +10,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // postponedParameter is the internal parameter of the system group that has a postponement, as a feature
@@ -39,18 +38,11 @@ func (s *Service) Postpone(ctx context.Context, length time.Duration) error {
 	}
 	u := s.Upgrade(nil)
 	until := s.groups.Now(groups.System).Add(length).UnixMilli()
-	var cmd entry.Command = &entry.Parameter{Name: postponedParameter, Value: fmt.Sprint(u.Next, " ", until)}
-	stored := func() bool { return s.postponed() == until }
-	switch {
-	case u.Level >= u.Next || (u.At != nil && *u.At == 0):
+	if u.Level >= u.Next || (u.At != nil && *u.At == 0) {
 		return api.Conflict{Err: errors.New("no upgrade is in progress, or it is final already")}
-	case feature.Parameters.In(u.Level):
-	case u.At == nil:
-		return api.Conflict{Err: errors.New("the end of this upgrade is not scheduled yet: upgrade the remaining nodes first")}
-	default: // the first feature level has no parameters
-		cmd = core.Rise{Level: u.Next, From: max(until, *u.At)}.Command(s.o.ClusterID())
-		stored = func() bool { return s.rise().From >= until }
 	}
+	cmd := &entry.Parameter{Name: postponedParameter, Value: fmt.Sprint(u.Next, " ", until)}
+	stored := func() bool { return s.postponed() == until }
 	ctx, cancel := context.WithTimeout(ctx, finishTimeout)
 	defer cancel()
 	if err := s.groups.Commit(ctx, groups.System, entry.Append(nil, cmd), stored); err != nil {

@@ -35,7 +35,7 @@ func (s *Service) Upgrade(versions []string) api.Upgrade {
 		u.Next = max(u.Next, r.Level)
 	}
 	for _, r := range u.Readers {
-		if r.Level < u.Next {
+		if max(r.Level, s.assumed()) < u.Next {
 			u.HeldBy = append(u.HeldBy, r.Name)
 		}
 	}

@@ -1,10 +1,12 @@
 package linkmode
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -12,7 +14,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontable"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -33,6 +34,9 @@ func Parse(value []byte) (string, error) {
 		return "", err
 	}
 	delete(keys, api.ModeSites) // the data groups do not need it
+	if len(keys) == 0 && bytes.Contains(value, []byte(api.ModeSites)) {
+		return "", nil
+	}
 	table, err := jsontable.Encode(keys)
 	if err == nil {
 		err = core.CheckReplicationMode(table)
@@ -43,15 +47,25 @@ func Parse(value []byte) (string, error) {
 	return string(jsontable.Sorted(table)), nil
 }
 
-// wanted returns the command that gives a group the cluster's mode, or nil while this node knows of no feature level for it.
+// Default is the part of the list of sites that decides the mode of a cluster whose operator has chosen none.
+type Default struct {
+	// SynchronousIn is the deployment that has core.DefaultMode. It is empty without another site, and in a pair that
+	// an older release has made asynchronous. A restored cluster is another deployment.
+	SynchronousIn string `json:"synchronous_in,omitempty"`
+}
+
+// wanted returns the command that gives a group the cluster's mode, or nil if this node has no such state.
 func wanted(set *groups.Set) (cmd *entry.ReplicationMode) {
 	set.View(groups.System, func(m *core.Machine) {
-		if !feature.ClusterReplicationMode.In(m.Level()) {
-			return
-		}
 		cmd = &entry.ReplicationMode{AsOf: m.Stamp()}
 		if value := m.Parameter("", api.ModeParameter); value != "" {
 			cmd.Definition, _ = Parse([]byte(value)) // an older release has stored any value under this name
+		}
+		var sites Default
+		_, list, _ := strings.Cut(m.Parameter("", core.ParameterSites), " ")
+		_ = json.Unmarshal([]byte(list), &sites) // the parameter may be missing
+		if cmd.Definition == "" && sites.SynchronousIn != "" && sites.SynchronousIn == m.Deployment() {
+			cmd.Definition = core.DefaultMode
 		}
 	})
 	return cmd
@@ -74,7 +88,7 @@ func propose(ctx context.Context, set *groups.Set, ids []uint64) (missing []uint
 			continue
 		}
 		missing = append(missing, id)
-		if failed[id] == nil && feature.ClusterReplicationMode.In(set.Level(id)) {
+		if failed[id] == nil {
 			_ = set.Propose(id, entry.Append(nil, cmd)) // the caller tries again
 		}
 	}

@@ -3,6 +3,7 @@ package linkmode
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -40,6 +41,12 @@ var vhostModes = groups.NewQuery("link.vhost-modes", func(m *core.Machine, names
 
 func describe(c core.Confirm, l *core.Link) api.VhostMode {
 	row := api.VhostMode{Mode: c.Mode.String(), InForce: core.ConfirmAsync.String()}
+	switch {
+	case c.Blocks():
+		row.OnLoss = api.OnLossBlock
+	case c.Mode != core.ConfirmAsync && c.Degrade > 0:
+		row.OnLoss = fmt.Sprintf("degrade(%v)", time.Duration(c.Degrade)*time.Millisecond)
+	}
 	switch {
 	case c.Mode == core.ConfirmAsync:
 	case l.Role == core.RoleStandby: // the primary can stop waiting without this standby's knowledge
@@ -103,3 +110,13 @@ func Overlooked(ctx context.Context, set *groups.Set) (names []string, asked boo
 }
 
 func isDefaultVhost(c core.Confirm) bool { return c.Vhost == "/" }
+
+// Weak returns a vhost whose mode lets the primary confirm a message that the standby lacks, or "".
+func Weak(modes []api.VhostMode) string {
+	for _, m := range modes {
+		if m.Mode != core.ConfirmSync.String() || m.OnLoss != api.OnLossBlock {
+			return m.Vhost
+		}
+	}
+	return ""
+}

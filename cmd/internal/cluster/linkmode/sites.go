@@ -1,6 +1,7 @@
 package linkmode
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+	"github.com/understudy-mq/understudy/core"
 )
 
 // Sites returns the names in the key api.ModeSites of a value of api.ModeParameter.
@@ -28,4 +30,17 @@ func Sites(value []byte) ([]string, error) {
 		return nil, errors.New("name at least two sites: the synchronous standby, and the site that takes its place after a switchover")
 	}
 	return mode.Sites, nil
+}
+
+// Blocks reports whether a value of api.ModeParameter, which may be empty, means sync without a time limit.
+func Blocks(value string, d Default) bool {
+	var keys struct {
+		Mode   string `json:"link-confirm"`
+		OnLoss string `json:"link-on-loss"`
+	}
+	_ = json.Unmarshal([]byte(value), &keys) // any other value counts as none
+	if keys.Mode == "" {
+		return d.SynchronousIn != ""
+	}
+	return keys.Mode == core.ConfirmSync.String() && cmp.Or(keys.OnLoss, api.OnLossBlock) == api.OnLossBlock
 }

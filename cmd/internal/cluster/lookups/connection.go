@@ -3,6 +3,7 @@ package lookups
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
@@ -62,7 +63,25 @@ type connectionLookups struct {
 	Vhosts
 	fragments    session.Fragments
 	exchangeType func(vhost, exchange string) (kind string, known bool) // uses the node's cache
+	input        func() uint64
 	failed       func(error)
+	covered      *atomic.Uint64 // the count of input before the last catch-up began
+}
+
+// catchUp makes the next lookups show every change that the client can have known of when it sent its input. Without
+// it, an object that another node has just made would be missing, and a subscription could be deleted as outdated.
+func (l *connectionLookups) catchUp(vhost string) {
+	input := l.input()
+	home, ok := l.Home(vhost)
+	if !ok || l.covered.Load() == input {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
+	defer cancel()
+	if _, err := l.Groups.CatchUp(ctx, home.Group); err != nil {
+		l.failed(fmt.Errorf("vhost '%s' is unavailable: %w", vhost, err))
+	}
+	l.covered.Store(input)
 }
 
 func lookUp[A, R any](l *connectionLookups, vhost string, q *groups.Query[A, R], args A) R {
@@ -73,10 +92,10 @@ func lookUp[A, R any](l *connectionLookups, vhost string, q *groups.Query[A, R],
 	return result
 }
 
-// ForConnection returns the lookups of one client connection. failed receives the error of a lookup
-// that no replica has answered.
-func (s *Service) ForConnection(fragments session.Fragments, failed func(error)) endpoint.Look {
-	l := &connectionLookups{Vhosts{s.groups, s.home}, fragments, s.ExchangeType, failed}
+// ForConnection returns the lookups of one client connection. input counts its input, and failed receives the error
+// of a lookup that no replica has answered.
+func (s *Service) ForConnection(fragments session.Fragments, input func() uint64, failed func(error)) endpoint.Look {
+	l := &connectionLookups{Vhosts{s.groups, s.home}, fragments, s.ExchangeType, input, failed, new(atomic.Uint64)}
 	return endpoint.Look{
 		Queue: l.queue, Exchange: l.exchange,
 		Lineage: func(vhost string, stream uint64) (core.Lineage, bool) {
@@ -89,9 +108,11 @@ func (s *Service) ForConnection(fragments session.Fragments, failed func(error))
 			return lookUp(&own, vhost, lineageOf, streamName{vhost, 0}).Value
 		},
 		Bindings: func(vhost, source, destination string, toQueue bool) []core.BindingInfo {
+			l.catchUp(vhost)
 			return lookUp(l, vhost, bindingsBetween, bindingEnds{vhost, source, destination, toQueue})
 		},
 		BindingsTo: func(vhost, queue string) []core.BindingInfo {
+			l.catchUp(vhost)
 			return lookUp(l, vhost, firstBindingsTo, groups.Object{Vhost: vhost, Name: queue})
 		},
 	}
@@ -101,6 +122,7 @@ func (l *connectionLookups) queue(vhost, name string) (endpoint.Queue, bool) {
 	if name == "" { // the AMQP address names an exchange, not a queue
 		return endpoint.Queue{}, false
 	}
+	l.catchUp(vhost)
 	x := lookUp(l, vhost, groups.Queue, groups.Object{Vhost: vhost, Name: name})
 	if !x.OK {
 		return endpoint.Queue{}, false
@@ -124,6 +146,9 @@ func (l *connectionLookups) queue(vhost, name string) (endpoint.Queue, bool) {
 }
 
 func (l *connectionLookups) exchange(vhost, name string) bool {
-	_, known := l.exchangeType(vhost, name)
-	return known || lookUp(l, vhost, groups.ExchangeType, groups.Object{Vhost: vhost, Name: name}).OK
+	if _, known := l.exchangeType(vhost, name); known { // the state machine refuses a publish if the exchange is gone
+		return true
+	}
+	l.catchUp(vhost)
+	return lookUp(l, vhost, groups.ExchangeType, groups.Object{Vhost: vhost, Name: name}).OK
 }

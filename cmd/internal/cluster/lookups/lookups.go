@@ -20,6 +20,10 @@ var sessionPolicyQuery = groups.NewQuery("session-policy", func(m *core.Machine,
 
 var presenceQuery = groups.NewQuery("presence", func(m *core.Machine, x names) core.Presence { return m.Presence(x[0], x[1]) })
 
+var namesakesQuery = groups.NewQuery("namesakes", func(m *core.Machine, x names) []core.Namesake {
+	return m.Namesakes(x[0], x[1], x[2], x[3])
+})
+
 // Service reads group state for the broker, and caches the results that are needed for every
 // message.
 type Service struct {
@@ -36,6 +40,7 @@ type Service struct {
 func New(set *groups.Set, home func(vhost string) (session.Home, bool)) *Service {
 	heldFromQuery.Serve(set, readHeldFrom)
 	bindingsBetween.Serve(set, readBindingsBetween)
+	sessionQueues.Serve(set, readSessionQueues)
 	usageOf.Serve(set, readUsage)
 	return &Service{groups: set, home: home}
 }
@@ -78,6 +83,16 @@ func (s *Service) HeldFrom(vhost, user, owner, key string) ([]string, error) {
 		return nil, nil
 	}
 	return heldFromQuery.Ask(context.Background(), s.groups, r.ID, names{vhost, user, owner, key})
+}
+
+// Namesakes returns the sessions that other users have under a key, unless the user has one too.
+func (s *Service) Namesakes(group uint64, vhost, user, owner, key string) ([]core.Namesake, error) {
+	return namesakesQuery.Ask(context.Background(), s.groups, group, names{vhost, user, owner, key})
+}
+
+// SessionQueues returns the queues that a session uses.
+func (s *Service) SessionQueues(group uint64, vhost string, session uint64) (core.SessionQueues, error) {
+	return sessionQueues.Ask(context.Background(), s.groups, group, sessionIn{vhost, session})
 }
 
 // Presence looks up the object that a command would create. If no replica answers, the object is

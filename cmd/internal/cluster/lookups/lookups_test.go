@@ -19,7 +19,7 @@ func start(c *groupstest.Cluster) *Service {
 	for _, n := range c.Nodes {
 		all = append(all, New(n.Set, groupstest.Home))
 	}
-	c.Start(entry.Level)
+	c.Start()
 	return all[0]
 }
 
@@ -38,7 +38,7 @@ func TestAnUnknownExchangeCountsAsATopicExchangeUntilItIsDeclared(t *testing.T) 
 
 func TestAConnectionFindsTheBindingsBetweenTwoEndsInAllPortions(t *testing.T) {
 	groupstest.Run(t, 1, func(t *testing.T, c *groupstest.Cluster) {
-		look := start(c).ForConnection(nil, func(err error) { t.Error(err) })
+		look := start(c).ForConnection(nil, func() uint64 { return 1 }, func(err error) { t.Error(err) })
 		commands := []entry.Addressed{&entry.QueueDeclare{Ref: groupstest.Channel, Name: "q", Durable: true}}
 		const each = groups.Portion
 		for i := range each {
@@ -60,6 +60,35 @@ func TestAConnectionFindsTheBindingsBetweenTwoEndsInAllPortions(t *testing.T) {
 	})
 }
 
+func TestAConnectionAtALaggingNodeSeesEveryEarlierChange(t *testing.T) {
+	groupstest.Run(t, 3, func(t *testing.T, c *groupstest.Cluster) {
+		start(c)
+		leader := c.Nodes[0].Status(groupstest.Data).Leader
+		client, lagging := c.Nodes[leader-1].Client("user"), c.Nodes[leader%3]
+		input := uint64(0)
+		look := New(lagging.Set, groupstest.Home).ForConnection(nil, func() uint64 { return input }, func(err error) { t.Error(err) })
+		c.Delay(lagging, 600*time.Millisecond)
+		after := func(cmd entry.Addressed, seen func() bool) {
+			t.Helper()
+			client.Apply(cmd)
+			input++
+			if !seen() {
+				t.Errorf("the lookup has missed %T", cmd)
+			}
+		}
+		exists := func() bool {
+			_, ok := look.Queue(groupstest.Vhost, "q")
+			return ok
+		}
+		after(&entry.ExchangeDeclare{Ref: groupstest.Channel, Name: "x", Type: "direct"},
+			func() bool { return look.Exchange(groupstest.Vhost, "x") })
+		after(&entry.QueueDeclare{Ref: groupstest.Channel, Name: "q"}, exists)
+		after(&entry.QueueBind{Binding: entry.Binding{Ref: groupstest.Channel, Source: "x", Destination: "q"}},
+			func() bool { return len(look.BindingsTo(groupstest.Vhost, "q")) == 1 })
+		after(&entry.QueueDelete{Ref: groupstest.Channel, Name: "q"}, func() bool { return !exists() })
+	})
+}
+
 func TestUsageCountsOneUsersClientsOnTheOtherNodes(t *testing.T) {
 	groupstest.Run(t, 2, func(t *testing.T, c *groupstest.Cluster) {
 		s := start(c)
@@ -71,11 +100,6 @@ func TestUsageCountsOneUsersClientsOnTheOtherNodes(t *testing.T) {
 		}
 		if connections, _ := s.UsageElsewhere("user", "ldap:uid=user"); connections != 0 {
 			t.Errorf("another user of the same name has %d connections", connections)
-		}
-		// An earlier release sends no ByOwner, and gets the count of all users of the name.
-		got, err := usageOf.Ask(t.Context(), s.groups, groupstest.Data, usageRequest{User: "user", Owner: "ldap:uid=user"})
-		if err != nil || got.Connections != 2 {
-			t.Errorf("a request by name counts %+v, %v", got, err)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package lookups
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
@@ -12,7 +13,42 @@ import (
 var (
 	heldFromQuery   = groups.NewServedQuery[names, []string]("held-from")
 	bindingsBetween = groups.NewServedQuery[bindingEnds, []core.BindingInfo]("bindings-between")
+
+	sessionQueues = groups.NewServedQuery[sessionIn, core.SessionQueues]("session-queues")
 )
+
+type sessionIn struct {
+	Vhost   string
+	Session uint64
+}
+
+func readSessionQueues(r *groups.Replica, x sessionIn) (core.SessionQueues, error) {
+	all := core.SessionQueues{Own: map[string][]core.BindingInfo{}}
+	var exclusive []string
+	err := errors.Join(
+		r.ViewPortions(func(m *core.Machine, at *core.Place) {
+			exclusive = append(exclusive, m.ExclusiveQueues(x.Session, at, groups.Portion)...)
+		}),
+		r.ViewPortions(func(m *core.Machine, at *core.Place) {
+			all.Consumed = append(all.Consumed, m.ConsumedQueues(x.Session, at, groups.Portion)...)
+		}))
+	for _, queue := range exclusive {
+		if err == nil {
+			all.Own[queue], err = ReadBindings(r, func(m *core.Machine, at *core.Place) []core.BindingInfo {
+				return m.BindingsTo(x.Vhost, queue, true, at, groups.Portion)
+			})
+		}
+	}
+	if err != nil {
+		return all, err
+	}
+	err = r.ViewPortions(func(m *core.Machine, at *core.Place) {
+		for _, b := range m.SubscribedBindings(x.Session, at, groups.Portion) {
+			all.Own[b.Destination] = append(all.Own[b.Destination], b)
+		}
+	})
+	return all, err
+}
 
 // readHeldFrom returns the queues from which a named session has unsettled deliveries, sorted. x
 // has the vhost, user, owner and key.

@@ -21,24 +21,17 @@ var usageOf = groups.NewServedQuery[usageRequest, usage]("usage")
 type usageRequest struct {
 	User   string
 	Except uint64 // the node whose clients are not counted
-	// ByOwner restricts the count to the user that Owner identifies, among several with the same name.
-	// Earlier releases neither send nor read these two fields, and count by name.
+	// Owner identifies the user among several with the same name. ByOwner is always set: without it, a node of the
+	// previous release would count by name.
 	ByOwner bool
 	Owner   string
-}
-
-func (x usageRequest) count(m *core.Machine, at *core.Place) (sessions, channels int) {
-	if x.ByOwner {
-		return m.HeldByOwner(x.User, x.Owner, x.Except, at, sessionsAtOnce)
-	}
-	return m.HeldBy(x.User, x.Except, at, sessionsAtOnce)
 }
 
 type usage struct{ Connections, Channels int }
 
 func readUsage(r *groups.Replica, x usageRequest) (sum usage, err error) {
 	err = r.ViewPortions(func(m *core.Machine, at *core.Place) {
-		sessions, channels := x.count(m, at)
+		sessions, channels := m.HeldByOwner(x.User, x.Owner, x.Except, at, sessionsAtOnce)
 		sum.Connections += sessions
 		sum.Channels += channels
 	})

@@ -2,16 +2,11 @@ package mover
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 )
-
-var errConfirmedLevel = fmt.Errorf(`"sync": "confirmed" needs feature level %d: upgrade every node, `+
-	`and then run "understudy upgrade finish" on the primary`, feature.ConfirmedDurability)
 
 func relaxes(r placement.Rule) bool { return r.Sync == placement.SyncConfirmed }
 
@@ -42,7 +37,7 @@ func (s *Service) recordClasses(ctx context.Context, v *view) error {
 func (s *Service) outdatedClasses(v *view) (ids []uint64) {
 	for _, id := range s.set.Data() {
 		g := s.set.Status(id)
-		if g.Leader == s.set.Self() && g.Durability.Confirmed != relaxes(v.rule(id)) && feature.ConfirmedDurability.In(s.set.Level(id)) {
+		if g.Leader == s.set.Self() && g.Durability.Confirmed != relaxes(v.rule(id)) {
 			ids = append(ids, id)
 		}
 	}

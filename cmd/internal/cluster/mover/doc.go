@@ -2,8 +2,8 @@
 // moves replicas and leaders, drains nodes and adds groups.
 //
 // Guarantees: a move is recorded in the system group before its first step, and continues after any
-// crash or is cancelled. No step costs a group its quorum. Nothing moves without feature.Placement,
-// and without balancing only the moves that an operator has asked for. A standby places groups on
+// crash or is cancelled. No step costs a group its quorum. Without balancing, only the moves
+// that an operator has asked for are made. A standby places groups on
 // its own nodes. Every request can be repeated.
 //
 // Not guaranteed: that a move by hand lasts while balancing is on.

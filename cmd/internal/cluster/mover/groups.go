@@ -9,7 +9,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -40,12 +39,6 @@ func (s *Service) CheckRules(value []byte) (err error) {
 		if rules, err = placement.Parse(value); err != nil {
 			return err
 		}
-		if !feature.Placement.In(v.level) {
-			return errLevel
-		}
-		if !feature.ConfirmedDurability.In(v.level) && slices.ContainsFunc(rules, relaxes) {
-			return errConfirmedLevel
-		}
 	}
 	for id := uint64(1); id <= v.groups(); id++ {
 		if name := v.ruleName(id); rules.Named(name).Name != name {
@@ -59,9 +52,6 @@ func (s *Service) CheckRules(value []byte) (err error) {
 // GroupsFor returns the groups in which a new vhost may be placed, and first adds groups if the
 // vhost's rule has none. nil means any group.
 func (s *Service) GroupsFor(ctx context.Context, vhost string) ([]uint64, error) {
-	if !feature.Placement.In(s.read().level) {
-		return nil, nil
-	}
 	v, err := s.current(ctx)
 	if err != nil {
 		return nil, err
@@ -302,5 +292,5 @@ func (s *Service) start(ctx context.Context, f founding, level uint64) (ready bo
 	case s.set.ReadOnly() != nil || s.set.Level(f.Group) >= level: // a standby replays the level
 		return true, nil
 	}
-	return false, s.set.Propose(f.Group, groups.RaiseLevel(f.Group, level))
+	return false, s.set.Propose(f.Group, entry.Append(nil, &entry.LevelRaise{Level: uint8(level)}))
 }

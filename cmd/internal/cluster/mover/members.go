@@ -8,7 +8,6 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -37,11 +36,9 @@ func (s *Service) AddMember(ctx context.Context, id uint64, address string, prox
 	switch {
 	case !isMember(system, id) && len(s.set.Members()) >= placement.NodesMax:
 		return fmt.Errorf("the cluster has %d nodes, which is the limit: remove one first", placement.NodesMax)
-	case proxy && !feature.Placement.In(v.level):
-		return errLevel
 	case proxy && slices.Contains(system.Voters, id):
 		return fmt.Errorf("node %d is already a voter: choose another id for the proxy", id)
-	case !feature.Placement.In(v.level), !proxy && !v.Nodes[id].Proxy && !s.Planned() && s.uniform(v) && !s.enoughWithout(v, id):
+	case !proxy && !v.Nodes[id].Proxy && !s.Planned() && s.uniform(v) && !s.enoughWithout(v, id):
 		return node.AddMember(ctx, id, address)
 	}
 	if err := node.Change(ctx, groups.System, replication.Add, id, address); err != nil || !proxy {
@@ -71,8 +68,6 @@ func (s *Service) PromoteMember(ctx context.Context, id uint64) error {
 	switch {
 	case err != nil:
 		return err
-	case !feature.Placement.In(v.level):
-		return s.set.Node().PromoteMember(ctx, id)
 	case v.Nodes[id].Proxy:
 		return fmt.Errorf("node %d is a proxy, which holds no replicas and has no vote: restart it with --role replica first", id)
 	case v.Nodes[id].Draining:
@@ -180,14 +175,11 @@ func (s *Service) SetDraining(ctx context.Context, id uint64, draining bool) err
 }
 
 // DrainReplaced begins to empty a node whose successor has been promoted. Groups that are on all
-// nodes then return to their former size. Without feature.DrainToSuccessor it is a plain drain.
+// nodes then return to their former size.
 func (s *Service) DrainReplaced(ctx context.Context, id, successor uint64) error {
 	return s.change(ctx, func(v *view) error {
-		switch {
-		case !slices.Contains(s.set.Members(), successor):
+		if !slices.Contains(s.set.Members(), successor) {
 			return notMember(successor)
-		case !feature.DrainToSuccessor.In(v.level):
-			return s.recordDrain(v, id, true, 0)
 		}
 		return s.recordDrain(v, id, true, successor)
 	})

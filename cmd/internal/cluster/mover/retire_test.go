@@ -9,7 +9,6 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups/groupstest"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
-	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/replication"
 )
 
@@ -36,7 +35,7 @@ func withLearner(t *testing.T, test func(*testing.T, *Service)) {
 		n := c.Nodes[0]
 		s := New(Options{Groups: n.Set, Logger: n.Log, ReplaceAfter: time.Hour, Slow: func(uint64) bool { return false }})
 		s.Connect(nil, downtimes{}, retains(false), retains(false))
-		c.Start(entry.Level)
+		c.Start()
 		for _, group := range n.All() {
 			groupstest.Must(t, n.Node().TransferLeader(t.Context(), group, 1))
 		}

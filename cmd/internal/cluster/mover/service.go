@@ -13,7 +13,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -121,10 +120,10 @@ func (s *Service) Tasks() []task.Task {
 
 type step func(context.Context, *view) error
 
-// task returns a task that takes a step after changes of the groups, from feature.Placement on.
+// task returns a task that takes a step after changes of the groups of a formed cluster.
 func (s *Service) task(name string, take step) task.Task {
 	return task.Task{Name: name, Interval: stepInterval, On: s.set.Changes(), Step: func(ctx context.Context) error {
-		if v := s.read(); feature.Placement.In(v.level) && v.cluster != "" {
+		if v := s.read(); v.cluster != "" {
 			return take(ctx, v)
 		}
 		return nil
@@ -178,9 +177,6 @@ func (s *Service) Class(group uint64) placement.Class {
 	}
 	return s.view.Load().rule(group).Class()
 }
-
-// Level returns the system group's cached feature level. It never blocks.
-func (s *Service) Level() uint64 { return s.view.Load().level }
 
 // Placed reports whether the planner decides where the leaders are.
 func (s *Service) Placed() bool { return s.placed.Load() }

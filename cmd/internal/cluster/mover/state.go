@@ -12,7 +12,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 const (
@@ -38,8 +37,7 @@ type member struct {
 	Weight   int    `json:"weight,omitempty"`
 	Proxy    bool   `json:"proxy,omitempty"`
 	Draining bool   `json:"draining,omitempty"`
-	// ReplacedBy is the node that was added to replace this draining one, or 0. It is set from
-	// feature.DrainToSuccessor on.
+	// ReplacedBy is the node that was added to replace this draining one, or 0.
 	ReplacedBy uint64 `json:"replaced_by,omitempty"`
 	// Active is false for a learner that waits for "nodes promote" in a cluster of fewer than
 	// three.
@@ -126,7 +124,7 @@ func (s *Service) read() *view {
 		if stored != v.stored {
 			v.stored, v.state = stored, decode(stored)
 		}
-		if text := m.Parameter("", placement.Parameter); text != v.rulesText && feature.Placement.In(v.level) {
+		if text := m.Parameter("", placement.Parameter); text != v.rulesText {
 			if v.rulesText, v.rules, v.rulesErr = text, nil, nil; text != "" {
 				v.rules, v.rulesErr = placement.Parse([]byte(text))
 			}
@@ -170,9 +168,6 @@ func (s *Service) catchUp(ctx context.Context, group uint64) error {
 	return nil
 }
 
-var errLevel = fmt.Errorf(`placement and proxies need feature level %d: upgrade every node, `+
-	`and then run "understudy upgrade finish" on the primary`, feature.Placement)
-
 // change edits the state by compare-and-swap. It calls edit again if another change came first or
 // might have, so edit must be idempotent.
 func (s *Service) change(ctx context.Context, edit func(*view) error) error {
@@ -180,9 +175,6 @@ func (s *Service) change(ctx context.Context, edit func(*view) error) error {
 		old, err := s.current(ctx)
 		if err != nil {
 			return err
-		}
-		if !feature.Placement.In(old.level) {
-			return errLevel
 		}
 		v := *old
 		v.state = decode(old.stored)

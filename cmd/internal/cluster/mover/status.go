@@ -8,7 +8,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/limits"
 )
 
@@ -73,9 +72,7 @@ func (s *Service) RulesError() error { return s.read().rulesErr }
 func (s *Service) Placement(ctx context.Context) api.Placement {
 	reports, v := s.poll(ctx), s.read()
 	p := api.Placement{Balance: v.balancing(), Moves: s.rows(v, reports), Plan: []api.ReplicaMove{}, Unmet: []api.UnmetRule{}}
-	if !feature.Placement.In(v.level) {
-		p.Held = errLevel.Error()
-	} else if v.rulesErr != nil {
+	if v.rulesErr != nil {
 		p.Held = v.rulesErr.Error()
 	}
 	on := *v

@@ -14,7 +14,7 @@ func TestOnlyAHolderOnAnotherNodeIsCheckedAndItsNodeConfirmsIt(t *testing.T) {
 		for _, n := range c.Nodes {
 			all = append(all, New(Options{Groups: n.Set, Broker: n.Broker, Logger: n.Log, VhostHome: groupstest.Home}))
 		}
-		c.Start(entry.Level)
+		c.Start()
 		holder := c.Nodes[0].Client("user")
 		holder.Apply(&entry.QueueDeclare{Ref: groupstest.Channel, Name: "q", Exclusive: true})
 		if all[0].Occupied(groupstest.Vhost, "q") != nil {

@@ -1,7 +1,6 @@
 package placement
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -134,7 +133,19 @@ func CheckMove(c Cluster, m Move) error {
 	case g.moving:
 		return fmt.Errorf("%v has a move in progress: wait until it has ended", g)
 	}
-	return cmp.Or(g.checkQuorum(), s.checkOrigin(g, m), s.checkTarget(g, m), s.node(m.From).checkIdle(), s.node(m.To).checkIdle())
+	if err := g.checkQuorum(); err != nil {
+		return err
+	}
+	if err := s.checkOrigin(g, m); err != nil {
+		return err
+	}
+	if err := s.checkTarget(g, m); err != nil {
+		return err
+	}
+	if err := s.node(m.From).checkIdle(); err != nil {
+		return err
+	}
+	return s.node(m.To).checkIdle()
 }
 
 func (n *node) checkIdle() error {

@@ -13,7 +13,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -214,9 +213,6 @@ func (m *move) closeOrigin(ctx context.Context) error {
 		return err
 	}
 	until := time.Now().Add(m.o.Drain.JobTime())
-	if !feature.Drain.In(m.set.Level(m.From)) { // the nodes cannot count their clients' jobs
-		m.awaitOrigin(ctx, time.Until(until), func(x core.CopyInfo) bool { return x.Unacknowledged == 0 || x.Phase != entry.CopyDraining })
-	}
 	op := drain.Operation{ID: fmt.Sprint(m.ID, "/", m.Number), Vhost: m.Name, Reason: core.MovingReason(m.Name)}
 	defer m.o.Drain.End(ctx, op.ID)
 	for drained := false; !drained; m.noteProgress() {

@@ -81,7 +81,7 @@ func TestOnlyTheDiscardOfAReplacedCopyHasToWait(t *testing.T) {
 func TestAStandbyDiscardsACopyOnlyIfItKnowsTheVhostToBeReplacedOrDeleted(t *testing.T) {
 	groupstest.Run(t, 1, func(t *testing.T, c *groupstest.Cluster) {
 		n := c.Nodes[0]
-		c.Start(entry.Level)
+		c.Start()
 		c.Apply(groups.System, &entry.VhostPut{ID: "deleted", Name: "deleted", Groups: 1})
 		c.Apply(groups.System, &entry.VhostBury{ID: "deleted"})
 		check := func(id string, move uint64, stamp int64) error {

@@ -10,7 +10,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/diskspace"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -76,7 +75,7 @@ func (s *Service) Tasks() []task.Task {
 }
 
 func (s *Service) drives() bool {
-	return s.set.Leads(groups.System) && s.set.ReadOnly() == nil && feature.VhostMoves.In(s.set.Level(groups.System))
+	return s.set.Leads(groups.System) && s.set.ReadOnly() == nil
 }
 
 // movedVhosts caches the vhosts that have the record of a move.

@@ -3,6 +3,7 @@ package relocate
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/task"
+	"github.com/understudy-mq/understudy/link/wire"
 )
 
 // A promoted standby or a restored backup may end at a different moment in each group. The waits in
@@ -89,4 +91,28 @@ func (m *move) awaitReadersOf(ctx context.Context, group, index uint64) error {
 			return err
 		}
 	}
+}
+
+// AwaitStandbys waits for a limited time until every standby has some groups as they are now.
+func (s *Service) AwaitStandbys(ctx context.Context, ids ...uint64) error {
+	for _, group := range ids {
+		index, err := s.committed(ctx, group)
+		if err != nil {
+			return err
+		}
+		var behind map[string]uint64
+		late := await(ctx, func() bool {
+			behind, err = s.o.Readers(ctx, group)
+			maps.DeleteFunc(behind, func(reader string, position uint64) bool { return position >= index || wire.IsBackup(reader) })
+			return err != nil || len(behind) == 0
+		})
+		if late != nil {
+			return fmt.Errorf("the standby %s has not caught up: wait for it, or run understudy standby forget if it is gone",
+				slices.Min(slices.Collect(maps.Keys(behind))))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -99,7 +99,7 @@ func TestTheSweepCorrectsEachKindOfLeftover(t *testing.T) {
 func TestTheSweepsDiscardNamesTheReplacingCopy(t *testing.T) {
 	groupstest.Run(t, 1, func(t *testing.T, c *groupstest.Cluster) {
 		n := c.Nodes[0]
-		c.Start(entry.Level)
+		c.Start()
 		s := New(Options{Groups: n.Set, Logger: n.Log})
 		home, _ := groupstest.Home(groupstest.Vhost)
 		var steps []entry.CopyStep

@@ -17,7 +17,7 @@ func TestAWaitEndsOnlyWhenTheStandbyHasTheEntries(t *testing.T) {
 		serving, asking := c.Nodes[0], c.Nodes[1]
 		s := New(serving.Set, serving.Gate)
 		proxy := New(asking.Set, asking.Gate)
-		c.Start(entry.Level)
+		c.Start()
 		groupstest.Must(t, serving.Node().TransferLeader(t.Context(), data, serving.Self()))
 		groupstest.Must(t, serving.Node().Change(t.Context(), data, replication.Demote, asking.Self(), ""))
 		groupstest.Must(t, serving.Node().RetireReplica(t.Context(), data, asking.Self()))

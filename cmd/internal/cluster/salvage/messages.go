@@ -1,7 +1,6 @@
 package salvage
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -67,15 +66,21 @@ func (g *replica) attach(vhost string) (session entry.Ref, err error) {
 	var nodes []core.NodeInfo
 	g.state.View(func(m *core.Machine) { nodes = m.Nodes() })
 	for _, n := range nodes {
-		err = cmp.Or(err, g.submit(0, &entry.NodeDown{Node: n.Node, Incarnation: n.Incarnation}))
+		if err == nil {
+			err = g.submit(0, &entry.NodeDown{Node: n.Node, Incarnation: n.Incarnation})
+		}
 	}
 	index, _ := g.state.Applied()
 	self := g.self
-	err = cmp.Or(err, g.submit(0, &entry.NodeUp{Node: self, Nonce: index}))
+	if err == nil {
+		err = g.submit(0, &entry.NodeUp{Node: self, Nonce: index})
+	}
 	for i := 0; i < settleTicks && err == nil && g.state.NextDeadline() != 0 && g.state.NextDeadline() <= g.state.Stamp(); i++ {
 		err = g.submit(0, &entry.Tick{})
 	}
-	err = cmp.Or(err, g.submit(self, &entry.Attach{Vhost: vhost, Connection: "understudy recover"}))
+	if err == nil {
+		err = g.submit(self, &entry.Attach{Vhost: vhost, Connection: "understudy recover"})
+	}
 	for _, e := range g.effects {
 		if e.Kind == core.EffectAttached {
 			session = entry.Ref{Session: e.Attached().Session, Epoch: e.Attached().Epoch, Channel: 1}
@@ -88,9 +93,15 @@ func (g *replica) attach(vhost string) (session entry.Ref, err error) {
 func (g *replica) remove(session entry.Ref, removal entry.Addressed) (removed bool, err error) {
 	self := g.self
 	removal.Address(session.Session, session.Epoch)
-	err = cmp.Or(g.submit(self, &entry.ChannelOpen{Ref: session}), g.submit(self, removal))
+	err = g.submit(self, &entry.ChannelOpen{Ref: session})
+	if err == nil {
+		err = g.submit(self, removal)
+	}
 	removed = slices.ContainsFunc(g.effects, func(e core.Effect) bool { return e.Kind == core.EffectReply && e.Messages == 1 })
-	return removed, cmp.Or(err, g.submit(self, &entry.ChannelClose{Ref: session}))
+	if err != nil {
+		return removed, err
+	}
+	return removed, g.submit(self, &entry.ChannelClose{Ref: session})
 }
 
 // search finds the messages of a vhost whose contents are unreadable.

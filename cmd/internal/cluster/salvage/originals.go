@@ -1,7 +1,6 @@
 package salvage
 
 import (
-	"cmp"
 	"errors"
 	"io"
 	"os"
@@ -45,7 +44,7 @@ func (r *run) keepOriginals() error {
 		}
 	}
 	for _, name := range []string{datadir.StoreDir, datadir.StreamsDir, datadir.IdentityFile} {
-		err = cmp.Or(err, r.Dir.Clone(name, kept))
+		err = errors.Join(err, r.Dir.Clone(name, kept))
 	}
 	if err != nil { // the files on another volume are copied, which needs room and fails at a bad block
 		return errors.Join(err, r.Dir.RequireMovable(replicaDirs...))

@@ -199,7 +199,9 @@ func (g *replica) submit(node uint64, cmd entry.Command) error {
 	}
 	index, _ := g.state.Applied()
 	hard, _, _ := g.entries.InitialState()
-	g.term = cmp.Or(g.term, hard.GetTerm()+1)
+	if g.term == 0 {
+		g.term = hard.GetTerm() + 1
+	}
 	data := entry.AppendBatch(entry.AppendHeader(nil, g.state.Stamp()), node, incarnation, seq, entry.Append(nil, cmd))
 	g.entries.Append(log.Write{
 		HardState: &raftpb.HardState{Term: new(g.term), Commit: new(index)},

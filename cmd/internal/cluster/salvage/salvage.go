@@ -113,7 +113,13 @@ func (r *run) prepareFiles() error {
 	if r.readOnly {
 		return nil
 	}
-	return cmp.Or(r.listLog(), r.finishSwap(), store.RestoreSmallFiles(r.Dir.FS(), r.Dir.Path(datadir.StoreDir), r.found))
+	if err := r.listLog(); err != nil {
+		return err
+	}
+	if err := r.finishSwap(); err != nil {
+		return err
+	}
+	return store.RestoreSmallFiles(r.Dir.FS(), r.Dir.Path(datadir.StoreDir), r.found)
 }
 
 // open opens the log, and the store as it is. After a success the caller must close both.
@@ -258,7 +264,12 @@ func (r *run) copyStore(old *store.Salvage, db *store.DB) error {
 	})
 	for _, id := range r.all {
 		if has, unknown := r.Dir.Has(unfinishedFile(datadir.StoreDir, id)); has || unknown != nil {
-			err = cmp.Or(err, unknown, r.setUnfinished(nextStore, id, true))
+			if err == nil {
+				err = unknown
+			}
+			if err == nil {
+				err = r.setUnfinished(nextStore, id, true)
+			}
 		}
 	}
 	for _, id := range old.Unreadable {
@@ -303,7 +314,10 @@ func (r *run) withStoreAndStreams(name, streams string, use func(*store.DB) erro
 
 // replaceStore puts the copy of the store in the place of the original, whose files are linked into kept.
 func (r *run) replaceStore(kept string) error {
-	return cmp.Or(r.Dir.DiscardData(datadir.StoreDir, discard.Copied(filepath.Join(kept, datadir.StoreDir))), r.finishSwap())
+	if err := r.Dir.DiscardData(datadir.StoreDir, discard.Copied(filepath.Join(kept, datadir.StoreDir))); err != nil {
+		return err
+	}
+	return r.finishSwap()
 }
 
 // dropEarlierStates removes the copies of the store from which the changed log no longer continues.

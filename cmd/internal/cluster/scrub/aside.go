@@ -231,7 +231,9 @@ func (s *Service) dropSetAside(ctx context.Context) (complete bool) {
 	evidence := discard.Answered(0, discard.Answer{Complete: true, Asked: time.Now()})
 	// DamagedDir is always named, because an interrupted removal leaves a part of it under another name.
 	for _, name := range append(names, datadir.DamagedDir) {
-		err = cmp.Or(err, s.o.Dir.DiscardData(name, evidence))
+		if err == nil {
+			err = s.o.Dir.DiscardData(name, evidence)
+		}
 	}
 	return err == nil
 }

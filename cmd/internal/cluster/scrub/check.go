@@ -3,6 +3,7 @@ package scrub
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -68,7 +69,7 @@ func (s *Service) check(p *pacer) error {
 	if err := s.o.Dir.CheckCopies(s.o.Damage); err != nil {
 		s.o.Logger.Debug("cannot check the small files", "error", err)
 	}
-	err := cmp.Or(s.o.Groups.Node().CheckLog(p.pace), s.o.Store.Check(p.pace))
+	err := errors.Join(s.o.Groups.Node().CheckLog(p.pace), s.o.Store.Check(p.pace))
 	for _, r := range s.o.Groups.Locals() {
 		if err != nil {
 			break
@@ -78,7 +79,7 @@ func (s *Service) check(p *pacer) error {
 			s.o.Logger.Warn("cannot check or repair a stream's file; if this repeats, examine the disk", "error", unread)
 		}
 	}
-	return cmp.Or(err, p.rest())
+	return errors.Join(err, p.rest())
 }
 
 // fetchDropped fetches the bodies that the state expects in entries which the log has dropped. There are

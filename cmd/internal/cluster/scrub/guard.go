@@ -18,7 +18,7 @@ type condition struct {
 	Incomplete bool `json:"incomplete,omitempty"` // a replica is catching up, has stopped, or lacks messages of a stream
 	Damaged    bool `json:"damaged,omitempty"`
 	Unusable   bool `json:"unusable,omitempty"`
-	// Groups is nil in the answer of release 0.6.
+
 	Groups map[uint64]groupCondition `json:"groups,omitempty"`
 }
 
@@ -49,13 +49,6 @@ func (s *Service) condition() condition {
 		}
 	}
 	return c
-}
-
-func (c condition) of(group uint64) groupCondition {
-	if c.Groups == nil {
-		return groupCondition{HasLog: !c.Incomplete}
-	}
-	return c.Groups[group]
 }
 
 // Loss is what a node is about to give up of a group.
@@ -99,7 +92,7 @@ func (e Evidence) replaces(dir *datadir.Dir) discard.Evidence {
 func (e Evidence) allowsIn(loss Loss, group uint64) error {
 	known := false
 	for _, id := range slices.Sorted(maps.Keys(e.answers)) {
-		view := e.answers[id].of(group)
+		view := e.answers[id].Groups[group]
 		for _, voters := range [][]uint64{view.Voters, view.Outgoing} {
 			known = known || len(voters) > 0
 			// A group that lives elsewhere must not hold this node up. One that it is joining or leaving may need its streams.
@@ -143,7 +136,7 @@ func (e Evidence) holds(loss Loss, group, id uint64) error {
 	case !answered:
 		return silentNode(id)
 	// A damaged voter may be about to give up its replica too. Two that counted on each other would leave no majority.
-	case !c.of(group).HasLog, loss == Replica && c.Damaged && !e.waitsForThisNode(id):
+	case !c.Groups[group].HasLog, loss == Replica && c.Damaged && !e.waitsForThisNode(id):
 		return unsoundNode(id)
 	}
 	return nil
@@ -168,7 +161,7 @@ func (e Evidence) waitsForThisNode(id uint64) bool {
 }
 
 func silentNode(id uint64) error {
-	return fmt.Errorf("node %d does not respond, or runs an older version", id)
+	return fmt.Errorf("node %d does not respond", id)
 }
 func unsoundNode(id uint64) error {
 	return fmt.Errorf("node %d must first repair or complete its own data", id)
@@ -180,17 +173,19 @@ func hasCompleteCopy(holders []condition, group uint64) bool {
 	var needed uint64
 	for _, c := range holders {
 		if c.Damaged {
-			needed = max(needed, c.of(group).Commit)
+			needed = max(needed, c.Groups[group].Commit)
 		}
 	}
-	return slices.ContainsFunc(holders, func(c condition) bool { return !c.Damaged && !c.of(group).Gaps && c.of(group).Commit >= needed })
+	return slices.ContainsFunc(holders, func(c condition) bool {
+		return !c.Damaged && !c.Groups[group].Gaps && c.Groups[group].Commit >= needed
+	})
 }
 
 // AllowsEmptying is Allows for a replica that is emptied, but keeps the position of its log's end.
 // The group must have committed an entry beyond that end, or it could never replace the entries before it.
 func (e Evidence) AllowsEmptying(group, end uint64) error {
 	for _, c := range e.answers {
-		if c.of(group).HasLog && c.of(group).Commit > end {
+		if c.Groups[group].HasLog && c.Groups[group].Commit > end {
 			return e.Allows(Replica, group)
 		}
 	}

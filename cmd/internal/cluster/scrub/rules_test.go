@@ -1,7 +1,6 @@
 package scrub
 
 import (
-	"cmp"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -45,11 +44,17 @@ func TestANodeSetsItsDataAsideOnlyIfNoOtherNeedsIt(t *testing.T) {
 		{[][]uint64{{1, 3}, {}}, map[uint64]condition{1: {}, 3: {}}, false},
 	} {
 		e := Evidence{self: 2, answers: c.others}
+		for id, other := range c.others {
+			other.Groups = map[uint64]groupCondition{0: {HasLog: !other.Incomplete}}
+			e.answers[id] = other
+		}
 		e.answers[2] = condition{Groups: map[uint64]groupCondition{}}
 		var err error
 		for group, others := range c.voters {
 			e.answers[2].Groups[uint64(group)] = groupCondition{Voters: append(others, 2)}
-			err = cmp.Or(err, e.Allows(Replica, uint64(group)))
+			if err == nil {
+				err = e.Allows(Replica, uint64(group))
+			}
 		}
 		if (err == nil) != c.may {
 			t.Errorf("%+v: %v", c, err)

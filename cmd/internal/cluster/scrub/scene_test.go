@@ -107,7 +107,7 @@ func newScene(t *testing.T, c *groupstest.Cluster) *scene {
 			Logger: n.Log, Restart: func() { s.Note("restart") },
 		})
 	}
-	c.Start(0)
+	c.Start()
 	return s
 }
 

@@ -13,7 +13,7 @@ import (
 
 // fill starts the cluster, and publishes to a new stream. It returns the stream's id.
 func fill(c *groupstest.Cluster, bodies ...string) (stream uint64) {
-	c.Start(entry.Level)
+	c.Start()
 	client := c.Nodes[0].Client("user")
 	arguments := groupstest.Table("x-queue-type", "stream")
 	client.Apply(&entry.QueueDeclare{Ref: groupstest.Channel, Name: "s", Durable: true, Arguments: arguments})

@@ -8,7 +8,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -57,7 +56,7 @@ func reportSlowCommands(set *groups.Set) time.Duration {
 			continue
 		}
 		wait = min(wait, silencePause)
-		if feature.FairTimers.In(set.Level(group)) && set.ReadOnly() == nil {
+		if set.ReadOnly() == nil {
 			proposeSilence(set, group)
 		}
 	}

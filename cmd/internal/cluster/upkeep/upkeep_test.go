@@ -8,24 +8,10 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-func TestAllReplicasGetTheLeadersConsumerTimeout(t *testing.T) {
-	groupstest.Run(t, 3, func(t *testing.T, c *groupstest.Cluster) {
-		c.Start(entry.Level)
-		for _, n := range c.Nodes {
-			n.Tasks.Start(ConsumerTimeoutTask(n.Set, func() float64 { return float64(100 * n.Self()) }, n.Log))
-		}
-		c.Await("the replica has the leader's timeout", func(n *groupstest.Node) (has bool) {
-			want := entry.ConsumerTimeout{Millis: 100_000 * int64(n.Status(groupstest.Data).Leader)}
-			n.View(groupstest.Data, func(m *core.Machine) { has = m.HasConsumerTimeout(want) })
-			return has
-		})
-	})
-}
-
 // The state machine keeps no routing data for a queue that has its dead-letter exchange from a policy.
 func TestADeadLetterIsRoutedOnceItsMessageIsRead(t *testing.T) {
 	groupstest.Run(t, 3, func(t *testing.T, c *groupstest.Cluster) {
-		c.Start(entry.Level)
+		c.Start()
 		c.Apply(groupstest.Data, &entry.PolicySet{
 			Vhost:      groupstest.Vhost,
 			Name:       "p",

@@ -12,7 +12,7 @@ import (
 
 func TestAnInterruptedCreationAndDeletionAreFinished(t *testing.T) {
 	groupstest.Run(t, 3, func(t *testing.T, c *groupstest.Cluster) {
-		c.Start(entry.Level)
+		c.Start()
 		for _, n := range c.Nodes {
 			n.Tasks.Start(Task(n.Set, n.Log, func() bool { return true }))
 		}

@@ -45,6 +45,15 @@ func (t *translator) messages() {
 	t.set("incoming-timestamps", "add", t.get("plugin.rabbitmq_message_timestamp"))
 	t.choose("incoming-timestamps", t.get("message_interceptors.incoming.set_header_timestamp.overwrite"),
 		map[string]string{"true": "overwrite", "false": "add"})
+	t.carry("quorum-relaxed-checks", "quorum_queue.property_equivalence.relaxed_checks_on_redeclaration")
+	t.carry("shovel-predeclared", "shovel.topology.predeclared")
+
+	const global = "default_consumer_prefetch.true" // the term is {Global, Count}
+	t.carryNumber("default-consumer-prefetch", "default_consumer_prefetch.false", t.number)
+	t.carryNumber("default-consumer-prefetch", global, t.number)
+	if e := t.entries[global]; isSet(e) && e.Value != "0" {
+		t.report(problem, e, "the count limits each consumer, but not the sum of a channel's: write {false, COUNT}")
+	}
 }
 
 func (t *translator) logs() {

@@ -66,7 +66,8 @@ func (t *translator) webListener(p api.ClientPort, section string, plugin entry)
 	}
 	host, port := t.hostAndPort(options)
 	if !p.TLS {
-		port = cmp.Or(port, t.get(section+".port"))
+		plain := t.get(section + ".port")
+		port = cmp.Or(port, plain)
 	}
 	if isSet(plugin) && (!p.TLS || isSet(port) || isSet(t.get(options+".certfile"))) {
 		t.set(p.Setting, address(host.Value, cmp.Or(port.Value, p.Port)), cmp.Or(port, host, plugin))
@@ -119,13 +120,16 @@ func (t *translator) mqtt() {
 	disconnect := t.get("mqtt.disconnect_on_unauthorized")
 	t.set("mqtt-keep-unauthorized", strconv.FormatBool(!t.isOn(disconnect)), disconnect)
 	t.carry("mqtt-ignore-colons", "mqtt.ignore_colons_in_username")
-	t.carry("mqtt-vhost", "mqtt.vhost")
+	t.frontEndVhost("mqtt-vhost", "mqtt.vhost")
 	t.carry("mqtt-exchange", "mqtt.exchange")
 	t.carry("mqtt-queue-type", "mqtt.durable_queue_type")
 	t.carry("mqtt-topic-alias-max", "mqtt.topic_alias_maximum")
 	t.carry("web-mqtt-path", "web_mqtt.ws_path")
 	t.carryNumber("mqtt-connect-bytes-max", "mqtt.max_packet_size_unauthenticated", t.size)
 	t.carryNumber("mqtt-packet-bytes-max", "mqtt.max_packet_size_authenticated", t.size)
+	if strings.HasSuffix(t.entries["mqtt.retained_message_store"].Value, "noop") {
+		t.set("mqtt-ignore-retain", "true", t.get("mqtt.retained_message_store"))
+	}
 	t.carryNumber("mqtt-prefetch", "mqtt.prefetch", func(e entry) float64 { return cmp.Or(t.number(e), math.MaxUint16) })
 	t.carryNumber("mqtt-session-expiry-max", "mqtt.subscription_ttl", func(e entry) float64 { // until RabbitMQ 3.12
 		if e.Value == "undefined" {
@@ -141,11 +145,19 @@ func (t *translator) mqtt() {
 	})
 }
 
+// frontEndVhost translates a front end's vhost. RabbitMQ's default for it is "/", whatever default_vhost says.
+func (t *translator) frontEndVhost(setting, key string) {
+	if general := t.get("RABBITMQ_DEFAULT_VHOST", "default_vhost"); !t.owns("default-vhost") && !t.owns(setting) && general.Value != "/" {
+		t.set(setting, "/", general)
+	}
+	t.carry(setting, key)
+}
+
 func (t *translator) stomp() {
 	t.frontEndLogins("stomp")
 	t.carry("stomp-anonymous-user", "stomp.default_user")
 	t.carry("stomp-anonymous-pass", "stomp.default_pass")
-	t.carry("stomp-vhost", "stomp.default_vhost")
+	t.frontEndVhost("stomp-vhost", "stomp.default_vhost")
 	t.carry("stomp-topic-exchange", "stomp.default_topic_exchange")
 	t.carry("stomp-nack-requeue", "stomp.default_nack_requeue")
 	t.carry("stomp-implicit-connect", "stomp.implicit_connect")

@@ -125,7 +125,8 @@ func (t *translator) adminListeners() {
 	secure, secureFrom := t.httpAddress("management.ssl", "15671")
 	legacy, legacyFrom := t.httpAddress("management.listener", "15672")
 	options := "management.ssl"
-	secureFrom = cmp.Or(secureFrom, t.get(options+".certfile"))
+	certificate := t.get(options + ".certfile")
+	secureFrom = cmp.Or(secureFrom, certificate)
 	switch ssl := t.get("management.listener.ssl"); {
 	case t.isOn(ssl) && !isSet(secureFrom):
 		secure, secureFrom = legacy, ssl
@@ -181,7 +182,8 @@ func (t *translator) metrics() {
 		return
 	}
 	secure, secureFrom := t.httpAddress("prometheus.ssl", "15691")
-	secureFrom = cmp.Or(secureFrom, t.get("prometheus.ssl.certfile"))
+	certificate := t.get("prometheus.ssl.certfile")
+	secureFrom = cmp.Or(secureFrom, certificate)
 	if isSet(secureFrom) && !t.owns("metrics-tls") {
 		t.set("metrics-tls", secure, secureFrom)
 		t.certificate("metrics-tls", "prometheus.ssl")

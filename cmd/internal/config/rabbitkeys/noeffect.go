@@ -47,7 +47,7 @@ const storageTuning = "cluster_partition_handling{,.pause_if_all_down.recover,.p
 	"max_append_entries_rpc_batch_size,segment_compute_checksums,segment_max_entries,segment_max_size_bytes,snapshot_chunk_size," +
 	"wal_compute_checksums,wal_hibernate_after,wal_max_batch_size,wal_max_entries,wal_max_size_bytes} " +
 	"{quorum_queue.continuous_membership_reconciliation.,quorum_membership_reconciliation_}" +
-	"{auto_remove,enabled,interval,target_group_size,trigger_interval} quorum_queue.property_equivalence.relaxed_checks_on_redeclaration " +
+	"{auto_remove,enabled,interval,target_group_size,trigger_interval} " +
 	"{raft.adaptive_failure_detector,erlang.aten}.{detection_threshold,heartbeat_interval,poll_interval,scaling_factor} " +
 	"stream{.,_}read_ahead{,_limit} stream.replication.{address_family,port_range.min,port_range.max} " +
 	"erlang.osiris.{port_range,replica_ip_address_family} mnesia_table_loading_{retry_limit,retry_timeout,timeout} " +

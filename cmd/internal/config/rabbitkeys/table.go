@@ -42,7 +42,7 @@ var table = []row{
 		"anonymous_login_{user,pass}=guest deprecated_features.permit.*=true " +
 		"queue_types.{classic,quorum,stream}.enabled=true exchange_types.local_random.enabled=true " +
 		"credential_validator.validation_backend=*accept_everything log.{file,syslog,journald}=false RABBITMQ_LOGS=- " +
-		"definitions.skip_if_unchanged=true event_exchange.protocol=amqp_0_9_1 shovel.topology.predeclared=false " +
+		"definitions.skip_if_unchanged=true event_exchange.protocol=amqp_0_9_1 " +
 		"{connection_max,ranch_connection_max,vhost_max,channel_max_per_node,consumer_max_per_channel}=infinity " +
 		"cluster_{queue,exchange}_limit=infinity",
 		"Understudy behaves this way without a setting"},
@@ -105,7 +105,7 @@ var table = []row{
 		"client ids are not compared with certificates: use {username} in topic permissions"},
 	{blocker, "mqtt.sparkplug", "Sparkplug's topics get no special routing keys: adapt the AMQP bindings and topic permissions"},
 	{blocker, "web_stomp.use_http_auth", "HTTP credentials are ignored: send login and passcode in the CONNECT frame"},
-	{problem, "mqtt.retained_message_store=*noop", "retained messages are always stored: let the publishers clear the retain flag"},
+	{applied, "mqtt.retained_message_store=*noop", "`mqtt-ignore-retain`"},
 	{problem, "{,web_}{mqtt,stomp}.max_connections", "all listeners share one limit: set `connections-max`"},
 	{problem, "web_{mqtt,stomp}.ws_opts.max_frame_size", "set `mqtt-packet-bytes-max` or `stomp-frame-bytes-max` instead"},
 	{problem, "web_{mqtt,stomp}.ws_opts.compress", "WebSocket messages are not compressed: remove the key"},
@@ -171,10 +171,10 @@ var table = []row{
 	{problem, "consumer_max_per_channel session_max_per_connection link_max_per_session " +
 		"management.{http.max_body_size,login_session_timeout} {management,prometheus}.{tcp,ssl}.max_connections " +
 		"stomp.max_frame_size_unauthenticated consumer_disconnected_timeout", "this limit is fixed: remove the key"},
-	{problem, "default_consumer_prefetch", "consumers have no default prefetch: let them call basic.qos"},
+	{applied, "default_consumer_prefetch.{true,false}", "`default-consumer-prefetch`; a global one is a problem, and applies to each consumer"},
 	{problem, "{queue_types,exchange_types}.* deprecated_features.permit.*", "features cannot be turned off: remove the key"},
-	{problem, "quorum_queue.property_equivalence.*=true", "a redeclaration must name the queue's type, or none: change the clients"},
-	{problem, "shovel.topology.predeclared", "set src-predeclared and dest-predeclared on each shovel"},
+	{applied, "quorum_queue.property_equivalence.relaxed_checks_on_redeclaration", "`quorum-relaxed-checks`"},
+	{applied, "shovel.topology.predeclared", "`shovel-predeclared`"},
 	{problem, "RABBITMQ_VM_MEMORY_HIGH_WATERMARK", "RabbitMQ 4 does not read this variable either: set `memory-high`"},
 
 	// Clusters and storage.

@@ -188,7 +188,8 @@ func (t *translator) items(key string) (list []entry, origin entry) {
 	}
 	list = t.entries.Below(key + ".")
 	for _, e := range list {
-		origin = cmp.Or(origin, t.get(e.Key))
+		item := t.get(e.Key)
+		origin = cmp.Or(origin, item)
 	}
 	return list, origin
 }

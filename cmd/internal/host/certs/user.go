@@ -54,10 +54,24 @@ func UsersOf(cert *x509.Certificate, from string) []string {
 		return nil
 	}
 	names := []string{written(subject)}
-	if former := subject.String(); former != names[0] {
+	if former := formerlyWritten(subject); former != names[0] {
 		names = append(names, former)
 	}
 	return names
+}
+
+// formerlyWritten changes subject. It writes the values of unknown attributes in hexadecimal, as package pkix does for any
+// type but string. Otherwise the names of stored users would depend on the version of Go.
+func formerlyWritten(subject pkix.RDNSequence) string {
+	type opaque string
+	for _, set := range subject {
+		for i := range set {
+			if text, ok := set[i].Value.(string); ok {
+				set[i].Value = opaque(text)
+			}
+		}
+	}
+	return subject.String()
 }
 
 func written(subject pkix.RDNSequence) string {

@@ -1,7 +1,6 @@
 package datadir
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"os"
@@ -141,5 +140,8 @@ func (d *Dir) MoveInto(subdirectory, name string) error {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return d.explainMount(name, err)
 	}
-	return cmp.Or(d.Discard(name), durable.SyncDir(d.fs, d.path)) // a power cut can leave both names
+	if err := d.Discard(name); err != nil {
+		return err
+	}
+	return durable.SyncDir(d.fs, d.path) // a power cut can leave both names
 }

@@ -65,6 +65,9 @@ type Identity struct {
 	// ReadsCookie is set if the directory was created by a version that reads the Erlang cookie, and no
 	// older version has written the identity file since.
 	ReadsCookie bool `json:"reads_cookie,omitempty"`
+	// GuardsPeers is set if the directory was created by a version that refuses an unprotected peer port, and no older
+	// version has written the identity file since.
+	GuardsPeers bool `json:"guards_peers,omitempty"`
 	// Provisional is set on a node that founded a cluster for several nodes by itself. It serves no
 	// clients until another node has joined.
 	Provisional bool `json:"provisional,omitempty"`
@@ -280,6 +283,7 @@ func (d *Dir) Claim(want Identity) error {
 	if d.fresh {
 		want.Format, want.Version, want.Made = Format, d.program.Version, d.program.Version
 		want.ReadsCookie = true
+		want.GuardsPeers = true
 		if !d.ring.IsZero() {
 			want.Format = FormatEncrypted
 		}

@@ -67,7 +67,8 @@ func TestTheDirectoryRecordsItsNode(t *testing.T) {
 	d := openDir(t, claimed(t, "c1"))
 	if got, want := d.Identity(),
 		(Identity{
-			Format: 1, NodeID: 2, Groups: 3, ClusterID: "c1", Version: tested.Version, Made: tested.Version, ReadsCookie: true,
+			Format: 1, NodeID: 2, Groups: 3, ClusterID: "c1", Version: tested.Version, Made: tested.Version,
+			ReadsCookie: true, GuardsPeers: true,
 		}); got != want {
 		t.Errorf("identity %+v, want %+v", got, want)
 	}

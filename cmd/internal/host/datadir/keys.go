@@ -12,7 +12,6 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/keyring"
 	"github.com/understudy-mq/understudy/internal/atrest"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -151,10 +150,6 @@ func (d *Dir) UseKeys(m keyring.Masters) error {
 	if next.IsZero() {
 		d.masters = m
 		return nil
-	}
-	if level := d.identity.Level; d.ring.IsZero() && !d.fresh && !feature.Encryption.In(level) && (level > 0 || d.identity.Made == "") {
-		return keyring.Errorf("data directory %s cannot be encrypted before the upgrade is finished, because older versions could not read it: "+
-			"run all nodes without a key, run understudy upgrade finish, and then set %s", d.path, d.program.Keys)
 	}
 	if changed || d.ringUncertain {
 		d.ringUncertain = true

@@ -14,9 +14,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/keyring"
-	"github.com/understudy-mq/understudy/cmd/pagecache"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/atrest"
+	"github.com/understudy-mq/understudy/internal/testing/pagecache"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -133,21 +133,6 @@ func TestEncryptionIsTurnedOnRotatedAndTurnedOff(t *testing.T) {
 			t.Errorf("step %d: %q", i, all)
 		}
 	}
-}
-
-func TestEncryptionNeedsAFinishedUpgrade(t *testing.T) {
-	path, p := t.TempDir(), withKeys(t, atrest.NewKey())
-	d := begin(t, path, Program{Version: "0.2.0"})
-	check(t, errors.Join(d.RaiseLevel(entry.LevelStreams), d.Close()))
-	before := contents(t, path)
-	d, err := Open(nil, path, p)
-	check(t, err)
-	err = d.PrepareToWrite()
-	wantError(t, err, "upgrade finish")
-	if !errors.As(err, new(keyring.Error)) || !maps.Equal(before, contents(t, path)) {
-		t.Errorf("%v is no keyring.Error, or the directory has changed", err)
-	}
-	check(t, errors.Join(d.RaiseLevel(entry.LevelGuards), d.PrepareToWrite(), d.Close()))
 }
 
 func TestDataThatWasSetAsideSharesTheKeyring(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/golden"
 	"github.com/understudy-mq/understudy/internal/atrest"
+	"github.com/understudy-mq/understudy/internal/testing/golden"
 )
 
 var first, second = atrest.KeyOf([atrest.KeyBytes]byte([]byte("the first key, of 32 characters."))), atrest.NewKey()

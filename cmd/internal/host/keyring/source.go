@@ -154,6 +154,9 @@ func Parse(text []byte) (m Masters, err error) {
 	if len(text) > textBytesMax {
 		return m, fmt.Errorf("it has more than %d bytes, so it is not a list of keys", textBytesMax)
 	}
+	if err := textfile.Check(text); err != nil {
+		return m, err
+	}
 	for i, line := range strings.Split(string(textfile.Decode(text)), "\n") {
 		line, _, _ = strings.Cut(line, "#")
 		line = strings.TrimSpace(line)

@@ -1,5 +1,5 @@
-// Package process controls the process that a node runs in: the tuning of Go's garbage collector
-// and scheduler, stop signals, crash records, and settings that are read from pipes.
+// Package process controls the process that a node runs in: the tuning of Go's garbage collector,
+// stop signals, crash records, and settings that are read from pipes.
 //
 // Guarantees: the tuning affects only the use of CPU and memory. The content of a pipe is kept in
 // memory, not in a file on disk.

@@ -50,7 +50,7 @@ func TestMemoryIsReleasedOnceAfterWorkAndNeverDuringIt(t *testing.T) {
 
 func TestTheHeapIsSampledRarelyUnlessGODEBUGSaysHowOften(t *testing.T) {
 	defer func(rate int) { runtime.MemProfileRate = rate }(runtime.MemProfileRate)
-	for settings, want := range map[string]int{sysmonSetting: 4 << 20, sysmonSetting + ",memprofilerate=100000": 100000} {
+	for settings, want := range map[string]int{"schedtrace=1": 4 << 20, "schedtrace=1,memprofilerate=100000": 100000} {
 		t.Setenv("GODEBUG", settings)
 		runtime.MemProfileRate = 100000
 		SampleHeapRarely()

@@ -20,8 +20,5 @@ func memoryFile(text []byte) (string, error) {
 // ChildAttributes returns nil. Only Linux can kill a child process when its parent dies.
 func ChildAttributes() *syscall.SysProcAttr { return nil }
 
-// holdParentDeathSignal does nothing, because only Linux has parent-death signals.
-func holdParentDeathSignal() (release func()) { return func() {} }
-
 // CacheID returns "", so every crash counts as a loss of power.
 func CacheID(string) string { return "" }

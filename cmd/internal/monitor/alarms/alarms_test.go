@@ -7,7 +7,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups/groupstest"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/core"
-	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/diskspace"
 )
 
@@ -44,7 +43,7 @@ func TestPublishersAreBlockedByTheirNodesAlarmOrWithoutAHealthyMajority(t *testi
 
 func TestAlarmsReachTheOtherNodesAndBlockThemWithoutAHealthyMajority(t *testing.T) {
 	groupstest.Run(t, 3, func(t *testing.T, c *groupstest.Cluster) {
-		c.Start(entry.Level)
+		c.Start()
 		var all []*Service
 		for _, n := range c.Nodes {
 			s := New(Options{

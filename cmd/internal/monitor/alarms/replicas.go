@@ -6,7 +6,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // tellDataGroups records the alarms of replicas in the data groups that this node leads, so that
@@ -30,11 +29,7 @@ func (s *Service) tellDataGroups(own alarm.Alarms, nodes []core.NodeInfo) {
 
 func (s *Service) tellGroup(id uint64, short map[uint64]alarm.Alarms) {
 	var recorded []core.NodeInfo
-	s.groups.TryView(id, func(m *core.Machine) {
-		if feature.PausedGrowth.In(m.Level()) {
-			recorded = m.Nodes()
-		}
-	})
+	s.groups.TryView(id, func(m *core.Machine) { recorded = m.Nodes() })
 	var commands []byte
 	for _, n := range recorded {
 		want := uint8(short[n.Node])

@@ -113,6 +113,7 @@ func (p *publisher) encode(r report) error {
 		return errTooLarge
 	}
 	inPieces := session.SplitBody(p.session, channel, &m)
+	p.session.Presettled() // nobody repeats a report, so a full queue must not take it from the others
 	p.session.Publish(channel, false, inPieces, &m)
 	return nil
 }

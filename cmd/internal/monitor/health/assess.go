@@ -37,7 +37,7 @@ var rules = []func(*Facts) []api.Problem{
 	stoppedGroups, stalledGroups, shortages, fillingResources, slowDisk, slowParts,
 	damagedFiles, unreadableFiles, damagedStreams, recentPanics, failingTasks,
 	skewedClocks, driftedTime, misaddressedNode, plainPort, defaultUser, expiringCertificates, mixedVersions,
-	failingBridges, strandedMessages, migrationBlockers, overruns, reachedLimits,
+	failingBridges, strandedMessages, strandedLetters, migrationBlockers, overruns, reachedLimits,
 	staleBackups, failingAutoBackup, unverifiedBackups, silentBackends,
 	unencryptedCopies, unusableKeys, unhonouredKeys, loneNode, redeliveryLoops, sessionConflicts, ignoredArguments, shortTTLs,
 	splitBrain, fencedCluster, relayedAlert, primarySide, standbySide, automaticFailover, otherSite, blockedRejoin, lostTailFiles,

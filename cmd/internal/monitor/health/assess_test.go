@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -124,6 +125,7 @@ func on(id uint64, changes ...func(*Facts)) func(*Facts) {
 	return func(f *Facts) {
 		theirs := healthy()
 		theirs.Self = id
+		theirs.Link.Declared, theirs.Link.Paired = f.Link.Declared, f.Link.Paired
 		report := f.Members[id-1].Report
 		report.Findings = Assess(changed(theirs, changes)).Findings
 		report.NotReady = theirs.NotReady
@@ -334,7 +336,7 @@ var states = append(placementStates, []state{
 		f.BackupAge = new(5.0)
 		f.Link.BackupJobs = []BackupJob{{Destination: "/nightly", Repeated: true, Reader: "backup-b", Until: start.UnixMilli() - 1e9}}
 	}}},
-	{"backup-ended", "a week", changes{func(f *Facts) { f.BackupAge = new(1e6) }}},
+	{"backup-ended", "a day", changes{func(f *Facts) { f.BackupAge = new(27 * 3600.0) }}},
 	{"backup-ended", "promoted", changes{func(f *Facts) {
 		f.BackupAge = new(200.0)
 		f.Link.Promotion = &api.Promotion{At: start.Add(-2 * time.Minute).UnixMilli()}
@@ -361,6 +363,9 @@ var states = append(placementStates, []state{
 	{"witness-rewound!", "failover enable", changes{witnessIs(api.WitnessRewound)}},
 	{"other-site-active!", "failover claim --force", changes{contested(true)}},
 	{"standby-ahead!", "The standby has more", changes{func(f *Facts) { f.Link.Divergence = wire.Divergence{Standby: 9, Primary: 5} }}},
+	{"dead-letters-wait", "queues move --to QUEUE --vhost / -- q", changes{
+		func(f *Facts) { f.Stranded = []core.StrandedLetters{{Vhost: "/", Queue: "q", Count: 1}} },
+	}},
 	{"queue-paused", "queues resume --vhost / -- q", changes{func(f *Facts) { f.Paused = []core.PausedQueue{{Vhost: "/", Queue: "q"}} }}},
 	{"restored-from-pair", "its reason", changes{contested(false)}},
 	{"rejoin-blocked", "wrong token", changes{former, func(f *Facts) {
@@ -414,6 +419,20 @@ func TestEachProblemIsDetected(t *testing.T) {
 	for id := range kinds {
 		if !seen[id] {
 			t.Errorf("no state has the problem %s", id)
+		}
+	}
+}
+
+func TestADeclaredDeploymentHearsNothingOfTheOtherWaysToPair(t *testing.T) {
+	foreign := regexp.MustCompile(`(?i)invit|link-[a-z-]*token|their token|seed|generation`)
+	for _, c := range states {
+		declare := func(f *Facts) { f.Link.Declared, f.Link.Paired = true, true }
+		f := changed(healthy(), slices.Concat(changes{declare}, c.changes, changes{declare}))
+		f.Link.Refused = "" // only a port that the settings have opened for tokens refuses one
+		for _, p := range after(10*time.Minute, f).Problems {
+			if text := fmt.Sprint(p.What, p.Why, p.Remedy, p.Next); foreign.MatchString(text) {
+				t.Errorf("%s: %s", p.ID, text)
+			}
 		}
 	}
 }

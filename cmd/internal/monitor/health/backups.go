@@ -18,17 +18,23 @@ const backupSilence = 5 * time.Second
 // BackupJob is an outside process that backs the cluster up, once or regularly. Its JSON form is stored.
 type BackupJob struct {
 	Destination string `json:"destination"`
+	Host        string `json:"host,omitempty"` // on which Destination is a directory; empty if it is none, or if that is unknown
 	Continuous  bool   `json:"continuous,omitempty"`
 	Repeated    bool   `json:"repeated,omitempty"` // it has taken more than one backup
 	Reader      string `json:"reader"`             // the name under which its last backup has read the log
 	Until       int64  `json:"until"`              // that backup's recovery point, in Unix ms
 }
 
+// SharesDestination reports whether two jobs write to the same place, as far as their names show.
+func (j BackupJob) SharesDestination(other BackupJob) bool {
+	return j.Destination == other.Destination && (j.Host == other.Host || j.Host == "" || other.Host == "")
+}
+
 // newestAtItsDestination reports whether a reader is a continuous backup after which none went to its destination.
 // Without this test, any running backup would count as the replacement of those that have stopped.
 func newestAtItsDestination(jobs []BackupJob, reader string) bool {
 	i := slices.IndexFunc(jobs, func(j BackupJob) bool { return j.Continuous && j.Reader == reader })
-	later := func(j BackupJob) bool { return j.Destination == jobs[i].Destination && j.Until > jobs[i].Until }
+	later := func(j BackupJob) bool { return j.SharesDestination(jobs[i]) && j.Until > jobs[i].Until }
 	return i >= 0 && !slices.ContainsFunc(jobs, later)
 }
 
@@ -74,7 +80,10 @@ func staleBackups(f *Facts) (found []api.Problem) {
 	return []api.Problem{p}
 }
 
-// backupForgotten is the age at which even a weekly backup counts as ended, unless backup-age-max is set.
+// backupAgeDefault is the age of the newest outside backup above which a problem is reported, unless backup-age-max is set.
+const backupAgeDefault = 26 * time.Hour
+
+// backupForgotten is the age at which even a weekly job counts as ended, unless backup-age-max is higher.
 const backupForgotten = 8 * 24 * time.Hour
 
 // continuousSilence is twice the time after which an idle continuous backup moves its recovery point.
@@ -88,9 +97,13 @@ func endedBackups(f *Facts) (found []api.Problem) {
 	for _, j := range f.Link.BackupJobs {
 		age := f.Now.Sub(time.UnixMilli(j.Until))
 		if (j.Continuous && age > continuousSilence) || (j.Repeated && age > max(backupForgotten, f.BackupAgeMax)) {
+			where := fmt.Sprintf("%q", j.Destination)
+			if j.Host != "" {
+				where += fmt.Sprintf(" on the host %q", j.Host)
+			}
 			found = append(found, api.Problem{
 				ID: api.ProblemBackupEnded, Severity: api.Warning, About: j.Reader,
-				What: fmt.Sprintf("The backups to %q have stopped", j.Destination),
+				What: "The backups to " + where + " have stopped",
 				Why:  fmt.Sprintf("The last one is %v old.", rounded(age.Seconds())),
 				Remedy: "Check the job that runs them, and list the nodes of all sites in its --source. " +
 					"If they are not needed: understudy standby forget " + safetext.ShellOperand(j.Reader),
@@ -119,8 +132,9 @@ func newestBackupEnded(f *Facts) []api.Problem {
 		p.What = "No backup has run since this cluster was promoted"
 	case f.BackupWasContinuous && age > continuousSilence: // staleBackups notices that sooner, but only while log is retained
 		p.What = "The continuous backup has stopped"
-	case f.BackupAgeMax == 0 && age > backupForgotten:
-		p.What = "No backup has run for over a week"
+	case f.BackupAgeMax == 0 && age > backupAgeDefault:
+		p.What = "No backup has run for over a day"
+		p.Remedy = "If backups are meant to be rarer, set backup-age-max. " + p.Remedy
 	default:
 		return nil
 	}
@@ -138,7 +152,7 @@ func failingAutoBackup(f *Facts) []api.Problem {
 	case b.State == api.BackupPaused:
 		p.What = "Automatic backups are paused"
 		p.Why = "This cluster was restored, and the original cluster may still use the destination."
-		p.Remedy = "Run understudy backup set to resume them, or understudy backup delete if this cluster is a temporary copy."
+		p.Remedy = "Run understudy go-live if this cluster replaces the original, or understudy backup delete if it is a copy."
 	case b.Error != "" && b.State == api.BackupStandby:
 		p.What = "This cluster could not continue the backups after a failover"
 	case b.Error != "":
@@ -161,7 +175,7 @@ func unverifiedBackups(f *Facts) []api.Problem {
 	p := api.Problem{ID: api.ProblemBackupUnverified, Severity: api.Warning}
 	switch b := f.AutoBackup; {
 	case len(b.Damaged) > 0:
-		p.What = "A backup is damaged"
+		p.What = "A backup is damaged or unreadable"
 		p.Why = b.Damaged[0]
 		p.Remedy = "Check the storage. Then remove the damaged backups, which understudy backup show lists, from the destination."
 	case b.VerifyError != "":

@@ -33,6 +33,8 @@ func failingBridges(f *Facts) (found []api.Problem) {
 			})
 		}
 		switch {
+		case s.Reason == api.HeldReason:
+			add(api.ProblemBridgeWaits, "is held", s.Reason, "Go live if this cluster replaces the original. On a copy, delete the bridge.")
 		case s.State == bridge.Stopped && s.Component == bridge.ComponentShovel:
 			add(api.ProblemBridge, "is down", s.Reason,
 				"Change its definition, or fix the error and run: understudy shovels restart --vhost "+

@@ -42,7 +42,7 @@ func unencryptedCopies(f *Facts) (found []api.Problem) {
 		}
 		if wire.IsBackup(name) {
 			p.What = "The running " + name + " is not encrypted"
-			p.Remedy = "Run understudy backup run with --encrypt-to, and remove the unencrypted backups."
+			p.Remedy = "Set backup-encrypt-to, or give the backup's command --encrypt-to. Then remove the unencrypted backups."
 		}
 		add(p)
 	}

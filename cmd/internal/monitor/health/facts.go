@@ -62,6 +62,7 @@ type Facts struct {
 	Work         map[uint64]core.Work
 	Loops        []core.Loop
 	Paused       []core.PausedQueue
+	Stranded     []core.StrandedLetters
 	Conflicts    []core.SessionConflict
 	Ignored      []core.IgnoredArgument
 	Limits       map[*limits.Limit]limits.Summary
@@ -182,8 +183,10 @@ type Link struct {
 	Contest *api.Contest
 	// Claimed is set if this cluster serves by its own claim of the witness's record.
 	Claimed bool
-	Paired  bool   // the sites have exchanged keys, and use no tokens
-	Cluster string // this cluster's id
+	Paired  bool // the sites have exchanged keys, and use no tokens
+	// Declared is set if the settings list the sites. An empty site then becomes the standby without a command.
+	Declared bool
+	Cluster  string // this cluster's id
 	// ToServe is the command that makes this site serve after the loss of the other, or nil.
 	ToServe *api.NextCommand
 	// RejoinRefusal is why the command standby rejoin would fail here, or nil.
@@ -287,16 +290,16 @@ type Report struct {
 	// Fenced are the addresses at which a former primary has confirmed its fence. Only the leader
 	// hears that, and the next leader must not suspect a split brain.
 	Fenced []string `json:"fenced,omitempty"`
-	// Settings are the sender's comparable settings, without defaults; nil from an older release.
+	// Settings are the sender's comparable settings, without defaults.
 	Settings map[string]string `json:"settings,omitzero"`
-	// DiskSpeed is the speed of the sender's disk, processor and network; zero from an older release.
+	// DiskSpeed is the speed of the sender's disk, processor and network.
 	DiskSpeed nodespeed.Report `json:"disk_speed,omitzero"`
-	// Capacity is the sender's Facts.Capacity; nil from an older release.
+	// Capacity is the sender's Facts.Capacity.
 	Capacity *api.Capacity `json:"capacity,omitempty"`
-	// History and Sites are the sender's Facts.History and Link.Sites; nil from an older release.
+	// History and Sites are the sender's Facts.History and Link.Sites.
 	History *api.HistoryReach `json:"history,omitempty"`
 	Sites   map[string]string `json:"sites,omitempty"`
-	// Unusable is the sender's Cluster.Unusable; nil from an older release.
+	// Unusable is the sender's Cluster.Unusable.
 	Unusable []api.IncompleteReplica `json:"unusable,omitempty"`
 	// CertificateExpired is set if the sender's certificate for messaging clients has expired.
 	CertificateExpired bool `json:"certificate_expired,omitempty"`

@@ -10,8 +10,13 @@ import (
 // exposedCritical is how long a pair may be unprotected before that is critical.
 const exposedCritical = 5 * time.Minute
 
-// newStandbyRemedy leads a primary whose standby does not return to a new one.
-const newStandbyRemedy = "If the standby is permanently lost, set up a new one: understudy standby invite"
+// newStandby returns the step with which this kind of deployment gets a new standby.
+func (l *Link) newStandby() string {
+	if l.Declared {
+		return "start the other site's nodes with empty data directories."
+	}
+	return "start nodes with empty data directories, and with an invitation from: understudy standby invite"
+}
 
 // otherSite reports that another site may be active beside this primary.
 func otherSite(f *Facts) []api.Problem {
@@ -51,9 +56,9 @@ func exposedRemedy(f *Facts) string {
 		return "Repair the network to the standby or the witness, or this site's disks, and keep the other site's data, which may be newer. " +
 			"If the standby is permanently lost, and the witness too, run on the primary: " + f.Link.withoutStandby().String()
 	case len(f.Link.standbys()) == 0:
-		return "Set up a standby with empty data directories; protection then begins by itself: understudy standby invite"
+		return "Protection begins by itself with a new standby. To set it up, " + f.Link.newStandby()
 	}
-	return bringBack + newStandbyRemedy
+	return bringBack + "If the standby is permanently lost, " + f.Link.newStandby()
 }
 
 // withoutStandby returns the command with which a primary continues without its standby and the witness.
@@ -95,11 +100,11 @@ func automaticFailover(f *Facts) (found []api.Problem) {
 		if w.NodeError == "" {
 			return found
 		}
-		p.ID, p.Severity, p.What = api.ProblemWitnessSilent, api.Warning, "The witness is unreachable from "+f.name()
+		p.ID, p.Severity, p.What = api.ProblemWitnessSilent, api.Warning, "The witness cannot be used by "+f.name()
 		p.Remedy = "Repair the network and the --witness settings there. Until then, the site uses another node's path."
 	case api.WitnessUnreachable:
-		p.ID, p.Severity, p.What = api.ProblemWitnessSilent, api.Warning, "The witness is unreachable from "+f.name()
-		p.Remedy = "Start the witness, or repair the network and the --witness settings. Until then, the loss of a site can stop the service. " +
+		p.ID, p.Severity, p.What = api.ProblemWitnessSilent, api.Warning, "The witness cannot be used by "+f.name()
+		p.Remedy = "Start or repair the witness, the network or the --witness settings. Until then, the loss of a site can stop the service. " +
 			"If the witness is permanently lost, run on the primary understudy failover disable, " +
 			"set witness to a new store on every node, restart them, and run on the primary: understudy failover enable"
 	default:

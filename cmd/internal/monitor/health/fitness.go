@@ -66,7 +66,7 @@ func (f *Facts) incomplete() string {
 func (c *Cluster) unusableGroup() string {
 	unusable := map[uint64][]api.IncompleteReplica{c.Self: c.Unusable}
 	for _, m := range c.answering() {
-		unusable[m.ID] = slices.Concat(m.Report.Unusable, m.Report.IncompleteReplicas) // an older release sends only the latter
+		unusable[m.ID] = m.Report.Unusable
 	}
 	for _, g := range c.Groups {
 		voters := slices.DeleteFunc(slices.Clone(g.Voters), func(id uint64) bool {

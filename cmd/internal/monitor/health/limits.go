@@ -26,7 +26,7 @@ func allLimits(f *Facts) map[*limits.Limit]limits.Summary {
 	for _, w := range f.Work {
 		for l, o := range map[*limits.Limit]core.Overrun{
 			limits.PatternSteps: w.Limits.PatternSteps, limits.LikeSteps: w.Limits.LikeSteps,
-			limits.Annotations: w.Limits.Annotations, limits.Cascades: w.Limits.Cascades, limits.Traces: w.Limits.Traces,
+			limits.Annotations: w.Limits.Annotations, limits.Traces: w.Limits.Traces,
 			limits.SessionIDs: w.Limits.SessionIDs, limits.GroupIDs: w.Limits.GroupIDs, limits.ExchangeKeys: w.Limits.ExchangeKeys,
 			limits.Bookmarks: w.Limits.Bookmarks,
 			limits.InFlight:  w.Limits.InFlight, limits.Incarnations: w.Limits.Incarnations, limits.Retained: w.Limits.Retained,

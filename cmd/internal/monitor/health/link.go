@@ -69,9 +69,11 @@ func splitBrain(f *Facts) []api.Problem {
 		p.Remedy = "Keep clients away from the cluster that has returned. " +
 			"To make it a standby, which saves its own messages in files, run here: understudy standby rejoin"
 	case f.Link.Rival && f.Link.Claimed:
-		p.Next = new(api.Command("standby", "invite"))
+		if !f.Link.Declared {
+			p.Next = new(api.Command("standby", "invite"))
+		}
 		p.Remedy = "This cluster has claimed the active role. Stop the other site, and move its data aside, which may have messages of its own. " +
-			"Then set it up as a new standby: " + p.Next.String()
+			"Then " + f.Link.newStandby()
 	case f.Link.Rival:
 		p.Remedy = "Keep clients away from one of the clusters. " +
 			"To make this one a standby, which saves its own messages in files, run at the other site: understudy standby rejoin"

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/replication/transport"
 )
 
 const (
@@ -46,6 +47,7 @@ func (c *Cluster) Service() api.Status {
 	s.Quorum.Tolerates = broken.Connected(running) - majority(s.Quorum.Voters)
 	c.weaken(&s, broken)
 	switch {
+	case strings.Contains(s.Reason, transport.OlderRelease): // that says why there is no quorum
 	case !s.Ready && !c.excluded() && c.quorumLost():
 		s.Reason = fmt.Sprintf("no quorum: %d of %d nodes reachable", s.Quorum.Reachable, s.Quorum.Voters)
 	case !s.Ready:

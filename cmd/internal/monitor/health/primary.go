@@ -99,7 +99,7 @@ func overlookedVhosts(l *Link) []api.Problem {
 		Why: "The link-confirm policy of the vhost '/' matches other vhosts' names, but a policy applies only to its own vhost. " +
 			"A failover can lose their confirmed messages.",
 		Remedy: "If that is intended, change the policy's pattern to ^/$. " +
-			"Otherwise finalize any upgrade, and protect all vhosts: understudy standby mode sync",
+			"Otherwise protect all vhosts: understudy standby mode sync",
 	}}
 }
 
@@ -117,7 +117,7 @@ func absentStandby(name string, r *Reader) api.Problem {
 		ID: api.ProblemStandbyAbsent, Severity: api.Warning, About: name, What: "The standby is not connected",
 		Why: name + " is not connected.",
 		Remedy: "Start the standby, or repair its path to the link port. If it has been promoted, stop this cluster. " +
-			"If the standby is permanently gone, run: understudy standby forget " + safetext.ShellOperand(name),
+			"If the standby is permanently gone, run: understudy standby forget --force " + safetext.ShellOperand(name),
 	}
 	if r != nil {
 		p.Why = fmt.Sprintf("%s has not called for %v.", name, rounded(r.Silent))
@@ -188,7 +188,7 @@ func expiringRetention(f *Facts, r *Reader) (p api.Problem, found bool) {
 		return p, false
 	}
 	if r.Connected() {
-		p.Remedy = "Free disk space or raise --link-hold-disk-percent. If the standby has halted, give it a new initial snapshot (--link-seed)."
+		p.Remedy = "Free disk space or raise --link-hold-disk-percent. If the standby has halted, give it a new initial snapshot."
 	}
 	return p, true
 }
@@ -224,8 +224,8 @@ func blockedConfirms(l *Link, blocked []Policy) api.Problem {
 	p := api.Problem{
 		ID: api.ProblemConfirmsBlocked, Severity: api.Critical, What: "Confirms are blocked in " + vhosts(blocked),
 		Why: "The replication mode makes them wait for the standby. " + cause.Why,
-		Remedy: sentence(cause.Remedy) + " To confirm without the standby, delete the policy that understudy standby mode shows, " +
-			"and run: understudy standby mode default",
+		Remedy: sentence(cause.Remedy) + " Once the standby is forgotten, confirms continue, unless you have chosen their mode. " +
+			"Then change that mode, which understudy standby mode shows.",
 	}
 	if l.Automatic != nil && slices.ContainsFunc(blocked, func(p Policy) bool { return p.Degrade >= 0 }) {
 		p.Why = "With automatic failover they wait for the standby, until the witness has recorded that it may not take over. " + cause.Why

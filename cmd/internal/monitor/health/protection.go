@@ -17,6 +17,8 @@ type Survey struct {
 	Sites []api.LinkSite
 	// SynchronousSince returns, by vhost, the time from which all confirms have waited for a standby.
 	SynchronousSince func(standby string) map[string]time.Time
+	// Unforced reports whether a standby could be promoted without force after the primary's loss.
+	Unforced func(standby string) bool
 	// Connections returns nil if it cannot count them.
 	Connections func(standby string) *api.PlanConnections
 }
@@ -42,8 +44,8 @@ func Protection(f *Facts, s Survey) api.Protection {
 	}
 	p.Protected = len(p.Gaps) == 0
 	p.Summary = p.summary(f.Standby)
-	if p.Protected && !p.Automatic && needsForce(s.Sites, p.Standby) {
-		p.Summary += " That needs --force, because the list of sites does not name that standby as the successor."
+	if p.Protected && !p.Automatic && !s.Unforced(p.Standby) {
+		p.Summary += " That needs --force."
 	} else if p.Protected && !p.Automatic && p.account.AsksWitness {
 		p.Summary += " That may need --force if the witness does not answer."
 	}
@@ -61,13 +63,6 @@ func doubt(c *api.PlanConnections) string {
 		return " It is not known whether all sidecars can reach the standby."
 	}
 	return ""
-}
-
-// needsForce reports whether a standby is one of several, and not the successor.
-func needsForce(sites []api.LinkSite, standby string) bool {
-	is := func(x api.LinkSite) bool { return strings.HasSuffix(standby, x.Cluster) }
-	hasOthers := slices.ContainsFunc(sites, func(x api.LinkSite) bool { return x.Role == api.RoleStandby && !is(x) })
-	return hasOthers && !slices.ContainsFunc(sites, func(x api.LinkSite) bool { return x.Successor && is(x) })
 }
 
 type protection struct {
@@ -110,7 +105,7 @@ func (p *protection) atPrimary(f *Facts, s Survey) {
 	case !r.Connected():
 		p.gap("The standby is not connected")
 	case !known:
-		p.gap("The standby has not reported lately whether it could serve: it is hard to reach, or runs release 0.6.0 or older")
+		p.gap("The standby has not reported lately whether it could serve: it is hard to reach")
 	case p.accept(f, account):
 		since, point := s.SynchronousSince(r.Name), f.Now.Add(-duration(*account.CompleteAge))
 		p.addLosses(account, func(v *api.VhostLoss) bool {

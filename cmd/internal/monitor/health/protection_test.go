@@ -94,6 +94,7 @@ func TestTheStatedLossFollowsFromEvidence(t *testing.T) {
 		f := changed(healthy(), c.changes)
 		p := Protection(f, Survey{
 			Modes:            []api.VhostMode{{Vhost: "a", Mode: "sync", InForce: "sync"}, {Vhost: "b", Mode: "async", InForce: "async"}},
+			Unforced:         func(string) bool { return true },
 			SynchronousSince: func(string) map[string]time.Time { return map[string]time.Time{"a": start.Add(-5 * time.Second)} },
 			Connections:      func(string) *api.PlanConnections { return f.Link.Connections },
 		})
@@ -116,6 +117,7 @@ func TestTheAnswerNamesWhatAManualFailoverLeavesOpen(t *testing.T) {
 	f := changed(healthy(), changes{standbyWith(func(f *Facts) { f.HasWitness = true })})
 	p := Protection(f, Survey{
 		Modes:            []api.VhostMode{{Vhost: "a", Mode: "sync", InForce: "sync"}},
+		Unforced:         func(string) bool { return true },
 		SynchronousSince: func(string) map[string]time.Time { return map[string]time.Time{"a": start.Add(-time.Hour)} },
 		Connections:      func(string) *api.PlanConnections { return new(api.PlanConnections) },
 	})

@@ -65,6 +65,23 @@ func pausedQueues(f *Facts) (found []api.Problem) {
 	return found
 }
 
+// strandedLetters reports the queues whose dead letters no queue accepts. No consumer gets them, and no length shows them.
+func strandedLetters(f *Facts) (found []api.Problem) {
+	if f.role() != api.RolePrimary {
+		return nil
+	}
+	for _, q := range f.Stranded {
+		queue := fmt.Sprintf("queue '%s' in vhost '%s'", q.Queue, q.Vhost)
+		found = append(found, api.Problem{
+			ID: api.ProblemLettersWait, Severity: api.Warning, About: queue, What: "Dead letters wait in the " + queue,
+			Why: fmt.Sprintf("%d cannot pass the exchange '%s': it has no route for them, or the route leads to a full queue or into a cycle.",
+				q.Count, q.Exchange),
+			Remedy: "Repair the route, or run: understudy queues move --to QUEUE " + queueArguments(q.Vhost, q.Queue),
+		})
+	}
+	return found
+}
+
 // queueArguments returns the last arguments of a command about a queue. A client has chosen the name,
 // which must not be taken for a flag.
 func queueArguments(vhost, queue string) string {

@@ -104,7 +104,7 @@ func defaultUser(f *Facts) []api.Problem {
 		Severity: api.Warning,
 		What:     "The user guest is still there",
 		Why:      "It has its default password, which is public.",
-		Remedy:   "Change its password, or delete it: understudy users delete guest",
+		Remedy:   "Change its password, or add another administrator and delete it: understudy users delete guest",
 	}}
 }
 

@@ -180,7 +180,11 @@ func (l *Link) refusedBy(s *Source, loss *float64) api.Problem {
 		p.Remedy += l.keepRemedy()
 		p.Next = l.toServe(promote)
 	}
-	p.Remedy += "If this standby was removed or replaced at the primary, start its nodes with empty data directories and a new invitation."
+	p.Remedy += "If this standby was removed or replaced at the primary, start its nodes with empty data directories"
+	if !l.Declared {
+		p.Remedy += " and a new invitation"
+	}
+	p.Remedy += "."
 	return p
 }
 
@@ -193,7 +197,7 @@ func (l *Link) haltedReplication() api.Problem {
 	}
 	if l.PassedOver {
 		p.Why = "The primary has handed over to another standby, whose messages this one does not receive."
-		p.Remedy = "This site follows that one once it serves. If this lasts, start all nodes here, and check that they reach its link port with their token. " +
+		p.Remedy = "This site follows that one once it serves. If this lasts, start all nodes here, and check that they reach its link port and that it accepts them. " +
 			"Otherwise set this site up again with empty data directories, and keep the old ones until it has caught up."
 		return p
 	}

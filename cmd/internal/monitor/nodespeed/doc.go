@@ -10,8 +10,8 @@
 // a single node nor the nodes on one shared disk are avoided. Nor is a node whose peers lose packets too.
 // Under heavy traffic the network cannot become slow, and the processor only if the process gets little of it.
 //
-// Not guaranteed: that a slow disk is noticed while nothing is written to it. A node of a release
-// that measures nothing never counts as faster. If all links are equally narrow, the leader's counts as slow, because
+// Not guaranteed: that a slow disk is noticed while nothing is written to it. A node that
+// has measured nothing never counts as faster. If all links are equally narrow, the leader's counts as slow, because
 // only that one is full.
 //
 // Concurrency: a Monitor is safe for concurrent use.

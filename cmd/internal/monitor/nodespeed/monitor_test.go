@@ -226,6 +226,6 @@ func TestAPeerThatMeasuresNothingDoesNotCountAsFaster(t *testing.T) {
 		v.step(sample{taken: true, wait: slow}, []Peer{{ID: 2, Serves: true}})
 	}
 	if !v.part.Slow || v.part.Avoided {
-		t.Errorf("beside a node of an earlier release, the report is %+v", v.part)
+		t.Errorf("beside a node without measurements, the report is %+v", v.part)
 	}
 }

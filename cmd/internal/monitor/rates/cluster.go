@@ -84,8 +84,7 @@ func (h *ClusterHistory) add(readings map[uint64]GroupReading) (gauges []float64
 	return gauges
 }
 
-// Merge adds another node's samples for the times that have none. It ignores rows of another width:
-// version 0.2.0 answers the question with its own node's history.
+// Merge adds another node's samples for the times that have none. It ignores rows of another width.
 func (h *ClusterHistory) Merge(rows [][]float64, interval time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -36,7 +36,7 @@ func (m *Metrics) WatchHealth(cluster func() string, status func() api.Status) e
 	return m.registry.Register(contained{&healthCollector{
 		cluster: cluster, status: status,
 		verdict: desc("health", "1 for this node's verdict on its cluster: ok, unknown, warning or critical.", "verdict"),
-		problem: desc("problem", "Current problems, as listed by understudy problems. Absent if there is none.",
+		problem: desc("problem", "Current problems, as listed by understudy problems, with one id for those of security. Absent if there is none.",
 			"problem", "severity", "nodes"),
 		active:    desc("active", "1 if this node serves clients now; 0 on a standby and on a fenced cluster."),
 		member:    desc("member_state", "1 for the state of each member, as this node sees it.", "member", "state"),
@@ -100,7 +100,7 @@ func (c *healthCollector) Collect(ch chan<- prometheus.Metric) {
 		}
 	}
 	counts := map[[3]string]float64{} // no label names a vhost or a file: /metrics needs no password
-	for _, p := range s.Problems {
+	for _, p := range api.PublicProblems(s.Problems) {
 		counts[[3]string{p.ID, p.Severity, strings.Join(p.Nodes, ",")}]++
 	}
 	for labels, n := range counts {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -69,8 +70,25 @@ func validateAddress(s *api.MessageSearch) error {
 	return err
 }
 
-// hintFor returns advice for a search without a result whose terms belong to another protocol, or "".
+// conditionsOf describes what a search looks for, with each value exactly as it is compared.
+func conditionsOf(s api.MessageSearch) string {
+	var list []string
+	for name, text := range s.Texts() {
+		if *text != "" && name != "after" {
+			list = append(list, fmt.Sprintf("%s %q", strings.ReplaceAll(name, "_", " "), *text))
+		}
+	}
+	slices.Sort(list)
+	return cmp.Or(strings.Join(list, ", "), "any message")
+}
+
+// hintFor returns advice for a search without a result whose terms look like a mistake, or "".
 func hintFor(s *api.MessageSearch) string {
+	for _, text := range s.Texts() {
+		if *text != strings.TrimSpace(*text) {
+			return "A value begins or ends with white space, and must match exactly."
+		}
+	}
 	_, notAnAddress := parseAddress(s.RoutingKey)
 	switch {
 	case strings.HasPrefix(s.RoutingKey, "/") && notAnAddress == nil:

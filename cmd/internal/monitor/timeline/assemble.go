@@ -14,20 +14,12 @@ func (s *search) assemble() {
 	sides := s.byHandover()
 	used := map[*trail]bool{}
 	s.result.Records = map[string][]byte{}
-	s.result.Former = map[string]api.FormerState{}
+	s.result.Former = map[string]map[string]api.FormerState{}
 	s.result.LeftOut = map[string]bool{}
 	s.result.Marks = map[string]string{}
 	s.result.Copies = map[string]bool{}
 	for _, first := range s.trails[:s.selected] {
-		if first.Record != nil {
-			s.result.Records[first.Head.Ref] = first.Record
-			s.result.Former[first.Head.Ref] = first.Former
-		}
-		if first.Record != nil && s.Refs != nil {
-			s.result.Marks[first.Head.Ref] = Mark(cmp.Or(first.Origin, first.Head.Ref), first.Record)
-			s.result.Copies[first.Head.Ref] = first.Copy
-		}
-		s.result.LeftOut[first.Head.Ref] = slices.Contains(first.Head.Notes, noteNoRoom)
+		s.keepContent(first)
 		if used[first] {
 			continue
 		}
@@ -49,7 +41,31 @@ func (s *search) assemble() {
 		if loose {
 			found.Notes = append(found.Notes, "its events in another Raft group may be missing")
 		}
+		// A permission is for a queue's name. It must not reach what an earlier reader, or an earlier
+		// queue of that name, has had.
+		if s.MayRead != nil && s.Bodies && len(found.Now) == 0 {
+			found.Notes = append(found.Notes, "only an administrator can read the content of a message that has left its queue")
+			delete(s.result.Records, found.Ref)
+		}
 		s.result.Messages = append(s.result.Messages, found)
+	}
+}
+
+// keepContent adds the record of a selected message to the result, with what a republishing needs.
+func (s *search) keepContent(t *trail) {
+	r, ref := &s.result, t.Head.Ref
+	r.LeftOut[ref] = slices.Contains(t.Head.Notes, noteNoRoom)
+	if t.Record == nil {
+		return
+	}
+	r.Records[ref] = t.Record
+	r.Former[ref] = map[string]api.FormerState{}
+	for queue, at := range t.Places {
+		r.Former[ref][queue] = at.Former
+	}
+	if s.Refs != nil {
+		r.Marks[ref] = Mark(cmp.Or(t.Origin, ref), t.Record)
+		r.Copies[ref] = t.Copy
 	}
 }
 
@@ -83,6 +99,7 @@ func (s *search) join(parts []*trail) api.FoundMessage {
 	slices.SortStableFunc(events, func(a, b event) int { return cmp.Compare(a.Time, b.Time) })
 	found.Events = s.visible(events)
 	found.Now = s.visible(now)
+	found.Destinations = s.destinations(parts)
 	return found
 }
 
@@ -95,6 +112,7 @@ func (s *search) visible(events []event) []api.MessageEvent {
 				continue
 			}
 			e.Session = ""
+			e.Client = ""
 		}
 		if e.needsRequester() {
 			e.User = s.requester(&e)

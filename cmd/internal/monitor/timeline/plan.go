@@ -164,7 +164,7 @@ func (r *replica) sift(p *pass, index uint64) (*plan, error) {
 			}
 		}
 		data, err := r.past.Entry(index)
-		if cmp.Or(err, p.pace.step()) != nil {
+		if p.pace.step() != nil || err != nil {
 			return nil, p.pace.err // the replay reports a damaged entry, with the events before it
 		}
 		u.unpack(data)

@@ -32,11 +32,14 @@ type reachRequest struct {
 	Group uint64 `json:"group"`
 }
 
+// jobVersion says which jobs a node can run. A node of 0.7.0 has 1.
+const jobVersion = 2
+
 // reach says how far back a node can replay a group.
 type reach struct {
 	Has     bool   `json:"has"`
 	Index   uint64 `json:"index"`
-	Version int    `json:"version,omitempty"` // of the newest jobs that the node can run
+	Version int    `json:"version,omitempty"` // the node's jobVersion
 }
 
 func (s *Service) reach(q reachRequest) reach {

@@ -28,15 +28,24 @@ func isCopy(x *core.Incident) bool {
 	return x.Kind == core.IncidentPublished && x.Publisher.Session == "" && bytes.HasPrefix(x.DedupID, []byte(markPrefix))
 }
 
-// noteMark records the wanted marks of the copies that were accepted.
+// Copy is a republished message that the broker has accepted.
+type Copy struct {
+	Mark       string
+	Queue      string // the first that it reached; "" if it was delayed
+	Connection string // that published it
+}
+
+// noteMark records the copies with a wanted mark.
 func (p *pass) noteMark(x *core.Incident) {
 	if isCopy(x) && p.Marks[string(x.DedupID)] {
-		p.marking[x.Loc] = string(x.DedupID)
+		p.marking[x.Loc] = Copy{Mark: string(x.DedupID), Connection: x.Publisher.Connection}
 		return
 	}
-	mark, known := p.marking[x.Loc]
+	c, known := p.marking[x.Loc]
 	if known && (x.Kind == core.IncidentEnqueued || x.Kind == core.IncidentDelayed || x.Kind == core.IncidentDuplicate) {
-		p.Marked = append(p.Marked, mark)
+		c.Queue = x.Queue
+		p.Copies = append(p.Copies, c)
+		p.Marked = append(p.Marked, c.Mark)
 	}
 	delete(p.marking, x.Loc)
 	p.plan.finish(x.Loc)
@@ -69,10 +78,10 @@ func (p *pass) origin(loc message.Loc) ref {
 	return ref{p.Group, loc}
 }
 
-// marked returns those of the marks that the history has.
-func (s *search) marked(marks map[string]bool) (map[string]bool, error) {
+// marked returns the copies with one of the marks, by mark.
+func (s *search) marked(marks map[string]bool) (map[string][]Copy, error) {
 	s.Limit = 1
-	found := map[string]bool{}
+	found := map[string][]Copy{}
 	for _, group := range s.groups {
 		j := s.job(group)
 		j.Marks = marks
@@ -83,8 +92,8 @@ func (s *search) marked(marks map[string]bool) (map[string]bool, error) {
 		if err != nil {
 			return nil, fmt.Errorf("cannot find out which messages were republished before: %w", err)
 		}
-		for _, mark := range r.Marked {
-			found[mark] = true
+		for _, c := range r.Copies {
+			found[c.Mark] = append(found[c.Mark], c)
 		}
 	}
 	return found, nil

@@ -1,7 +1,6 @@
 package timeline
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -31,8 +30,11 @@ type job struct {
 	Events    int           // the most events of one message
 	BodyBytes int           // no further body is read after this many bytes
 	Time      time.Duration // the replay stops after this long
-	ReturnTo  string        // as in Request
+	ReturnTo  string        // the queue for trail.Former; only 0.7.0 sets it
 }
+
+// republishes reports whether a job prepares a republishing. A node of 0.7.0 would not report the queues.
+func (j *job) republishes() bool { return j.Destinations || j.Locs != nil || j.Marks != nil }
 
 // report is the result of a job.
 type report struct {
@@ -44,21 +46,12 @@ type report struct {
 	Unchecked []string // queues with matches that job.Readable does not list
 	Requests  []event  // purges and deletions in the first fragment
 
-	Marked      []string // those of job.Marks that the log has
+	Copies      []Copy   // those with one of job.Marks
+	Marked      []string // their marks, for 0.7.0
 	Skipped     bool     // some entries were not replayed, so Requests and QueueAbsent say nothing about them
 	QueueAbsent bool     // job.Queue did not exist
 	Earlier     bool     // the group had entries before the searched time
 	Cause       string   // why the source has no entries before From; see api.HistoryRemedy
-}
-
-// jobVersion is that of the newest jobs. A node of version 0 would ignore their conditions.
-const jobVersion = 1
-
-func (j *job) version() int {
-	if j.Marks != nil || cmp.Or(j.Topic, j.Exchange, j.Publisher, j.ClientID) != "" {
-		return jobVersion
-	}
-	return 0
 }
 
 // trail is the life of a message in one group.
@@ -68,12 +61,14 @@ type trail struct {
 	Events, Now []event
 	Omitted     int
 	Handovers   map[core.Handover]bool
-	Record      []byte          // with the whole body; only if bodies were requested
-	Origin      string          // the reference in the cluster at which it was published; only for job.Locs
-	Copy        bool            // it was republished from another, and has not been lost since; only for job.Locs
-	Former      api.FormerState // only for job.ReturnTo
+	Record      []byte            // with the whole body; only if bodies were requested
+	Origin      string            // the reference in the cluster at which it was published; only for job.Locs
+	Copy        bool              // it was republished from another, and has not been lost since; only for job.Locs
+	Former      api.FormerState   // only for job.ReturnTo
+	Places      map[string]*place // by queue; only if the job republishes
 
-	content core.Content
+	content    core.Content
+	letterFrom string // the last queue that has dead-lettered it
 }
 
 type event struct {
@@ -123,7 +118,7 @@ func run(j *job, from source, pace *pacer) *report {
 		pace.release()
 		again := &pass{job: j, source: from, pace: pace, selection: selection{closed: true}, plan: &plan{}}
 		for _, t := range p.Trails {
-			again.Trails = append(again.Trails, &trail{Loc: t.Loc, content: t.content})
+			again.Trails = append(again.Trails, &trail{Loc: t.Loc, Places: t.Places, content: t.content}) // only p surveys the start
 			again.plan.spans = append(again.plan.spans, span{from: t.Loc, to: t.Loc})
 		}
 		again.play(p.Trails[0].Loc.Index())
@@ -152,6 +147,9 @@ func (p *pass) describeAll() {
 		if p.Locs != nil && t.Record != nil {
 			t.Origin = p.origin(t.Loc).String()
 			t.Copy = p.copies[t.Loc]
+		}
+		if at := t.Places[p.ReturnTo]; at != nil {
+			t.Former = at.Former
 		}
 		room -= len(t.Record)
 	}
@@ -270,7 +268,10 @@ func (p *pass) describe(t *trail, body bool) error {
 	t.Head.Ref = ref{p.Group, t.Loc}.String()
 	var r message.Record
 	stored, err := p.read(t.Loc, t.content.Size)
-	if err := cmp.Or(err, message.ParseRecord(stored, &r)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := message.ParseRecord(stored, &r); err != nil {
 		return err
 	}
 	t.Head.ID = string(message.Text(r.Properties, message.PropMessageID))

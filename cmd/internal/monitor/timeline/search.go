@@ -18,8 +18,6 @@ type Request struct {
 	Vhost string
 	// Refs, if set, selects these messages. Their timelines may be incomplete.
 	Refs []string
-	// ReturnTo, if set, is the queue to which the messages will be republished; see Result.Former.
-	ReturnTo string
 	// BodyBytes, if set, replaces the usual limit on the size of the result's bodies.
 	BodyBytes int
 	// MayRead restricts the search to some queues. It is nil for an administrator.
@@ -35,8 +33,9 @@ type Result struct {
 	api.MessageHistory
 	// Records has each message's record with its whole body, by reference, if bodies were requested.
 	Records map[string][]byte
-	// Former has the last state of each of those messages in the queue Request.ReturnTo.
-	Former map[string]api.FormerState
+	// Former has the last state of each of those messages in each of its queues. It is set only for
+	// Request.Refs and Request.Destinations.
+	Former map[string]map[string]api.FormerState
 	// LeftOut has the references of the messages whose bodies did not fit into the result.
 	LeftOut map[string]bool
 	// Marks has the mark of each message that has a record, and Copies the messages that were
@@ -52,6 +51,7 @@ type search struct {
 	groups   []uint64 // sorted
 	earliest int64    // nothing older is searched
 	windowed bool     // earliest follows from history-hours
+	backup   bool     // the source is a backup, so the cluster may lack the messages that wait at its end
 	run      func(*job) (*report, error)
 
 	result   Result
@@ -88,10 +88,11 @@ func (s *search) find(now int64) (Result, error) {
 	s.readable = map[string]bool{}
 	s.result = Result{MessageHistory: api.MessageHistory{
 		Vhost: s.Vhost, Messages: []api.FoundMessage{}, Gaps: []string{}, Restricted: s.MayRead != nil,
-		From: max(s.Since, s.earliest), Until: min(cmp.Or(s.Until, now), now),
+		Conditions: conditionsOf(s.MessageSearch),
+		From:       max(s.Since, s.earliest), Until: min(cmp.Or(s.Until, now), now),
 	}}
 	s.selectMessages(locs)
-	if s.selected = len(s.trails); s.Refs == nil {
+	if s.selected = len(s.trails); s.Refs == nil || s.Destinations {
 		s.followHandovers()
 	}
 	s.findRequests()
@@ -199,7 +200,6 @@ func (s *search) selectMessages(locs map[uint64][]message.Loc) {
 		j.Locs = slices.Sorted(slices.Values(locs[group]))
 		j.Restricted = s.MayRead != nil
 		j.BodyBytes = room
-		j.ReturnTo = s.ReturnTo
 		if group == after.group {
 			j.Above = after.loc
 		}
@@ -292,6 +292,7 @@ func (s *search) followHandovers() {
 			}
 			j := s.job(group)
 			j.Handovers = open
+			j.Destinations = s.Destinations
 			j.ID = s.ID // the copies have the same ids, by which the replay can skip
 			j.CorrelationID = s.CorrelationID
 			j.Since = s.earliest

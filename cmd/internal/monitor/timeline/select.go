@@ -22,21 +22,20 @@ type selection struct {
 	unreadable int
 	current    *trail // of the last wanted incident
 	publishers publishers
-	marking    map[message.Loc]string // the marks of the copies that are being published
-	copies     map[message.Loc]bool   // see trail.Copy
+	marking    map[message.Loc]Copy // the copies that are being published
+	copies     map[message.Loc]bool // see trail.Copy
 }
 
 func newSelection(j *job) selection {
 	outcomes, _ := parseOutcomes(j.Outcome) // the search was validated
 	return selection{
 		outcomes: outcomes, byContent: readsRecords(&j.MessageSearch),
-		commands: map[message.Loc]commandMatch{}, marking: map[message.Loc]string{}, copies: map[message.Loc]bool{},
+		commands: map[message.Loc]commandMatch{}, marking: map[message.Loc]Copy{}, copies: map[message.Loc]bool{},
 	}
 }
 
 var (
-	_ core.Observer      = (*pass)(nil)
-	_ core.QueueObserver = (*pass)(nil)
+	_ core.Observer = (*pass)(nil)
 )
 
 // Wants implements core.Observer.
@@ -49,19 +48,14 @@ func (p *pass) Wants(x *core.Incident) bool {
 		}
 		p.plan.stirred = true
 	}
-	switch {
-	case p.Marks != nil:
+	if p.Marks != nil {
 		p.noteMark(x)
 		return false
-	case p.Locs == nil:
-		return p.follows(x)
 	}
-	p.noteCopy(x)
-	followed := p.follows(x)
-	if followed && !p.copies[x.Loc] && (p.ReturnTo == "" || p.endsInQueue(x)) {
-		p.plan.finish(x.Loc)
+	if p.Locs != nil {
+		p.noteCopy(x)
 	}
-	return followed
+	return p.follows(x)
 }
 
 // follows reports whether an incident belongs to the result. Of the matching messages it keeps those
@@ -82,6 +76,9 @@ func (p *pass) follows(x *core.Incident) bool {
 		p.late = p.late || (x.Kind != core.IncidentPublished && p.Locs == nil)
 	}
 	p.current = p.Trails[at]
+	if p.republishes() {
+		p.notePlace(x)
+	}
 	return x.Kind < core.IncidentWaiting || p.ending
 }
 
@@ -165,7 +162,6 @@ func (p *pass) hasContent(x *core.Incident) bool {
 // Observe implements core.Observer. Of a very long timeline it keeps the start and the end.
 func (p *pass) Observe(x *core.Incident, by core.Actor, text string) {
 	t := p.current
-	p.noteFormer(x)
 	if x.Handover != (core.Handover{}) && len(t.Handovers) < p.Events {
 		if t.Handovers == nil {
 			t.Handovers = map[core.Handover]bool{}
@@ -185,7 +181,8 @@ func (p *pass) Observe(x *core.Incident, by core.Actor, text string) {
 	}
 	*list = append(*list, event{Private: x.Private, MessageEvent: api.MessageEvent{
 		Time: p.m.Stamp(), Kind: kindNames[x.Kind], Queue: x.Queue, Text: text,
-		User: by.User, Consumer: by.Consumer, Connection: by.Connection, Session: by.Session, Handle: p.handleOf(x),
+		User: by.User, Consumer: by.Consumer, Connection: by.Connection, Client: by.Title, Session: by.Session,
+		Handle: p.handleOf(x),
 	}})
 }
 
@@ -199,5 +196,5 @@ func (p *pass) Requested(kind core.IncidentKind, queue, user string) {
 	})
 }
 
-// QueueDeleted implements core.QueueObserver.
+// QueueDeleted implements core.Observer.
 func (p *pass) QueueDeleted(name string) { p.QueueAbsent = p.QueueAbsent && name != p.Queue }

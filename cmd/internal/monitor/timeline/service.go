@@ -76,9 +76,9 @@ func (s *Service) Find(ctx context.Context, r Request) (result Result, err error
 	return result, err
 }
 
-// Marked returns those of the marks with which a vhost's history shows a republished message. It
-// finds none while the history is off.
-func (s *Service) Marked(ctx context.Context, vhost string, marks map[string]bool) (found map[string]bool, err error) {
+// Marked returns the copies in a vhost's history that have one of the marks, by mark. It finds none
+// while the history is off.
+func (s *Service) Marked(ctx context.Context, vhost string, marks map[string]bool) (found map[string][]Copy, err error) {
 	if len(marks) == 0 || s.o.Window() == 0 {
 		return nil, nil
 	}
@@ -154,8 +154,8 @@ func (s *Service) runAtBest(ctx context.Context, j *job, deadline time.Time, pro
 	})
 	failure := errors.New("no node that keeps the group's history responds")
 	for _, node := range nodes {
-		if reaches[node].Version < j.version() {
-			failure = fmt.Errorf("node %d runs a version that cannot do this search: upgrade it", node)
+		if j.republishes() && reaches[node].Version < jobVersion {
+			failure = fmt.Errorf("node %d runs a version that does not know which queue has lost a message: upgrade it", node)
 			continue
 		}
 		if j.Time = time.Until(deadline); j.Time <= 0 || ctx.Err() != nil {

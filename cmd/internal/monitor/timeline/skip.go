@@ -1,7 +1,6 @@
 package timeline
 
 import (
-	"cmp"
 	"math"
 	"slices"
 	"sort"
@@ -118,7 +117,7 @@ func (s *skipper) with(state replication.PastState, use func(*store.Saved) bool)
 	}
 	saved, err := s.openState(state)
 	defer closeSaved(&saved)
-	return cmp.Or(err, s.p.pace.step()) == nil && saved.Index() <= s.last && use(saved)
+	return s.p.pace.step() == nil && err == nil && saved.Index() <= s.last && use(saved)
 }
 
 func (s *skipper) continueFrom(m *core.Machine) {

@@ -103,7 +103,7 @@ func (s *Spool) Find(ctx context.Context, r Request, from, until time.Time) (res
 		return Result{}, err
 	}
 	delete(s.groups, 0) // the system group has no messages
-	x := search{Request: r, groups: slices.Sorted(maps.Keys(s.groups)), earliest: from.UnixMilli()}
+	x := search{Request: r, groups: slices.Sorted(maps.Keys(s.groups)), earliest: from.UnixMilli(), backup: true}
 	x.run = func(j *job) (*report, error) {
 		if r.Progress != nil {
 			r.Progress(fmt.Sprintf("replaying group %d", j.Group))

@@ -19,13 +19,14 @@ import (
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
 	"go.opentelemetry.io/otel/sdk/resource"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	commonpb "go.opentelemetry.io/proto/otlp/common/v1"
 	resourcepb "go.opentelemetry.io/proto/otlp/resource/v1"
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/understudy-mq/understudy/internal/task"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/transient"
 )
 
@@ -82,47 +83,46 @@ func destinationOf(setting string, log *slog.Logger) (*destination, error) {
 	return d, nil
 }
 
-// timeout limits a request to the collector, unless OpenTelemetry's variables set another limit.
-const timeout = 5 * time.Second
+// The first and the longest delay between attempts to send a batch.
+const (
+	retryFirst = 250 * time.Millisecond
+	retryMax   = 4 * time.Second
+)
 
+// client returns a client that repeats a request where OTLP allows that, until its context ends.
 func (d *destination) client() otlptrace.Client {
-	defaultTimeout := os.Getenv("OTEL_EXPORTER_OTLP_TIMEOUT")+os.Getenv("OTEL_EXPORTER_OTLP_TRACES_TIMEOUT") == ""
+	retry := otlptracehttp.RetryConfig{Enabled: true, InitialInterval: retryFirst, MaxInterval: retryMax}
 	if d.grpc {
 		options := []otlptracegrpc.Option{
-			otlptracegrpc.WithRetry(otlptracegrpc.RetryConfig{Enabled: false}), otlptracegrpc.WithReconnectionPeriod(retryMax),
+			otlptracegrpc.WithRetry(otlptracegrpc.RetryConfig(retry)), otlptracegrpc.WithReconnectionPeriod(retryMax),
 		}
 		if d.url != nil {
 			options = append(options, otlptracegrpc.WithEndpointURL(d.url.String()))
 		}
-		if defaultTimeout {
-			options = append(options, otlptracegrpc.WithTimeout(timeout))
-		}
 		return otlptracegrpc.NewClient(options...)
 	}
-	options := []otlptracehttp.Option{otlptracehttp.WithRetry(otlptracehttp.RetryConfig{Enabled: false})}
+	options := []otlptracehttp.Option{otlptracehttp.WithRetry(retry)}
 	if d.url != nil {
 		options = append(options, otlptracehttp.WithEndpointURL(d.url.String()))
-	}
-	if defaultTimeout {
-		options = append(options, otlptracehttp.WithTimeout(timeout))
 	}
 	return otlptracehttp.NewClient(options...)
 }
 
-// exporter sends spans with retries, counts them, and logs when failures begin and end. Only one
-// goroutine may use it.
+// exporter encodes and sends the batches of the SDK's processor, counts their spans, and logs when
+// failures begin and end. Only the processor's goroutine calls it.
 type exporter struct {
-	client         otlptrace.Client
-	about          *tracepb.ResourceSpans // describes this node; the template for each request
-	defaultTimeout time.Duration          // how long one batch is retried
-	stop           context.Context        // done when the shutdown's deadline has passed
-	to             string
-	log            *slog.Logger
+	client otlptrace.Client
+	about  *tracepb.ResourceSpans // describes this node; the template for each request
+	step   func(string, time.Duration, [16]byte)
+	stop   context.Context // done when the shutdown's deadline has passed
+	to     string
+	log    *slog.Logger
 
+	waiting      atomic.Int64 // spans that the processor holds
 	sent, failed atomic.Uint64
 	failing      bool
-	json         bool      // the client may encode requests as JSON
-	resume       time.Time // no request is sent earlier
+	json         bool // the client may encode requests as JSON
+	spans        wire // the buffer of the current batch
 }
 
 func newExporter(ctx context.Context, to *destination, o *Options) (*exporter, error) {
@@ -131,13 +131,7 @@ func newExporter(ctx context.Context, to *destination, o *Options) (*exporter, e
 	if err != nil {
 		o.Logger.Warn("part of OTEL_RESOURCE_ATTRIBUTES is ignored", "error", err)
 	}
-	e := &exporter{
-		client:         to.client(),
-		stop:           ctx,
-		to:             to.name,
-		log:            o.Logger,
-		defaultTimeout: time.Duration(batching("EXPORT_TIMEOUT", 30_000, delayMax)) * time.Millisecond,
-	}
+	e := &exporter{client: to.client(), step: o.Step, stop: ctx, to: to.name, log: o.Logger}
 	e.json = strings.Contains(keyword("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL")+keyword("OTEL_EXPORTER_OTLP_PROTOCOL"), "json")
 	if err := e.client.Start(ctx); err != nil {
 		return nil, fmt.Errorf("spans cannot be sent: %w", err)
@@ -160,7 +154,7 @@ const (
 )
 
 // batching returns the value of the variable OTEL_BSP_<name>, capped at limit, or usual if it is
-// unset or invalid.
+// unset or invalid. The SDK reads the same variables, but panics at a negative or huge size.
 func batching(name string, usual, limit int) int {
 	if n, err := strconv.Atoi(os.Getenv("OTEL_BSP_" + name)); err == nil && n > 0 {
 		return min(n, limit)
@@ -168,37 +162,33 @@ func batching(name string, usual, limit int) int {
 	return usual
 }
 
-// The first and the longest delay between attempts to send a batch.
-const (
-	retryFirst = 250 * time.Millisecond
-	retryMax   = 4 * time.Second
-)
-
-// export sends n spans, and repeats the request where OTLP allows that.
-func (e *exporter) export(spans wire, n int) {
-	ctx, cancel := context.WithTimeout(e.stop, e.defaultTimeout)
+// ExportSpans implements sdktrace.SpanExporter. It logs errors itself. A panic loses only this batch.
+func (e *exporter) ExportSpans(ctx context.Context, batch []sdktrace.ReadOnlySpan) error {
+	defer panics.Recover(e.log, panics.Exporter, nil)
+	e.waiting.Add(-int64(len(batch)))
+	e.spans = e.spans[:0]
+	var n uint64
+	for _, x := range batch {
+		if e.span(&e.spans, x.(*finished)) {
+			n++
+		}
+	}
+	if n == 0 {
+		return nil
+	}
+	deadline, _ := ctx.Deadline() // the processor's context does not end at a shutdown
+	ctx, cancel := context.WithDeadline(e.stop, deadline)
 	defer cancel()
-	err := e.load(spans)
-	for wait, again := retryFirst, err == nil; again; wait = min(2*wait, retryMax) {
-		if !task.Sleep(ctx, time.Until(e.resume)) {
-			e.failed.Add(uint64(n))
-			return
-		}
+	err := e.load(e.spans)
+	if err == nil {
 		err = e.client.UploadTraces(ctx, []*tracepb.ResourceSpans{e.about})
-		e.note(err)
-		var after time.Duration
-		if after, again = retryable(err); again {
-			e.resume = time.Now().Add(min(max(wait, after), delayMax*time.Millisecond))
-		}
 	}
-	lost, partial := rejected(err)
-	if err != nil && !partial {
-		lost = int64(n)
-	}
-	lost = min(max(lost, 0), int64(n))
-	e.failed.Add(uint64(lost))
-	e.sent.Add(uint64(int64(n) - lost))
+	e.note(err, n)
+	return nil
 }
+
+// Shutdown implements sdktrace.SpanExporter.
+func (e *exporter) Shutdown(ctx context.Context) error { return e.client.Stop(ctx) }
 
 // load puts encoded spans into the export request. For protocol buffers it attaches the bytes as
 // unknown fields, which the client sends unchanged. For JSON it has to decode them.
@@ -212,10 +202,14 @@ func (e *exporter) load(spans wire) error {
 	return proto.UnmarshalOptions{Merge: true}.Unmarshal(spans, scope)
 }
 
-func (e *exporter) note(err error) {
-	switch _, partial := rejected(err); {
-	case partial && !e.failing:
-		e.log.Warn("the collector accepts spans only in part or with a warning", "to", e.to, "error", withoutHeaders(err))
+// note records the result of sending n spans.
+func (e *exporter) note(err error, n uint64) {
+	if err != nil {
+		e.failed.Add(n)
+	} else {
+		e.sent.Add(n)
+	}
+	switch {
 	case err != nil && !e.failing:
 		e.log.Warn("spans cannot be sent", "to", e.to, "error", withoutHeaders(plain(err)))
 	case err == nil && e.failing:

@@ -7,8 +7,6 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/understudy-mq/understudy/core"
 )
@@ -48,25 +46,3 @@ func samplingOf(setting string, log *slog.Logger) (s core.Sampling, err error) {
 
 // keyword reads an environment variable whose values are case-insensitive.
 func keyword(name string) string { return strings.ToLower(strings.TrimSpace(os.Getenv(name))) }
-
-// limit is a token bucket with a rate per second, and a burst of one second's tokens.
-type limit struct {
-	mu     sync.Mutex
-	limit  float64
-	left   float64
-	filled time.Time
-}
-
-func (l *limit) take(now time.Time) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if now.After(l.filled) {
-		l.left = min(l.limit, l.left+l.limit*now.Sub(l.filled).Seconds())
-		l.filled = now
-	}
-	if l.left < 1 {
-		return false
-	}
-	l.left--
-	return true
-}

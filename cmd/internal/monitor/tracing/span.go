@@ -15,7 +15,7 @@ import (
 
 // span appends the span for one event in a message's life to an encoded ScopeSpans. It returns
 // false if the message's trace context cannot be decoded.
-func (t *Tracer) span(m *wire, x *finished) bool {
+func (e *exporter) span(m *wire, x *finished) bool {
 	o, ok := decode(x.Trace)
 	if !ok {
 		return false
@@ -25,8 +25,8 @@ func (t *Tracer) span(m *wire, x *finished) bool {
 		parent = o.parent
 	}
 	m.within(spansOfScope, func() { x.write(m, &o, parent) })
-	if t.step != nil && !isStreamed(x.Step) {
-		t.step(operations[x.Kind], x.over.Sub(o.began), o.trace)
+	if e.step != nil && !isStreamed(x.Step) {
+		e.step(operations[x.Kind], x.over.Sub(o.began), o.trace)
 	}
 	return true
 }

@@ -10,13 +10,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
+	"golang.org/x/time/rate"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
-	"github.com/understudy-mq/understudy/internal/panics"
-	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -38,18 +38,15 @@ type Options struct {
 type Tracer struct {
 	node     uint64
 	sampling atomic.Pointer[core.Sampling]
-	step     func(string, time.Duration, [16]byte)
-	begun    limit
-	streamed limit // a replay of a stream must not use up the limit of new messages
+	begun    *rate.Limiter
+	streamed *rate.Limiter // a replay of a stream must not use up the limit of new messages
 
-	finished chan finished
-	hurry    task.Signal // wakes the worker when finished is half full
-	quit     chan struct{}
-	done     chan struct{}
-	giveUp   context.CancelFunc
+	processor sdktrace.SpanProcessor
+	room      int64 // how many spans the processor can hold
+	exporter  *exporter
+	giveUp    context.CancelFunc
 
 	dropped, malformed atomic.Uint64
-	exporter           *exporter
 }
 
 // finishedMax is how many spans may wait for export, and batchMax is the number of spans per
@@ -85,23 +82,27 @@ func begin(o Options) (*Tracer, error) {
 		return nil, err
 	}
 	ctx, giveUp := context.WithCancel(context.Background())
-	t := &Tracer{
-		node:     o.Node,
-		step:     o.Step,
-		begun:    limit{limit: float64(o.PerSecondMax)},
-		streamed: limit{limit: float64(o.PerSecondMax)},
-		finished: make(chan finished, batching("MAX_QUEUE_SIZE", finishedMax, spansMax)),
-		hurry:    task.NewSignal(),
-		quit:     make(chan struct{}),
-		done:     make(chan struct{}),
-		giveUp:   giveUp,
-	}
-	t.sampling.Store(&sampling)
-	if t.exporter, err = newExporter(ctx, to, &o); err != nil {
+	e, err := newExporter(ctx, to, &o)
+	if err != nil {
 		giveUp()
 		return nil, err
 	}
-	go t.work()
+	room := batching("MAX_QUEUE_SIZE", finishedMax, spansMax)
+	t := &Tracer{
+		node:     o.Node,
+		begun:    rate.NewLimiter(rate.Limit(o.PerSecondMax), int(o.PerSecondMax)),
+		streamed: rate.NewLimiter(rate.Limit(o.PerSecondMax), int(o.PerSecondMax)),
+		room:     int64(room),
+		exporter: e,
+		giveUp:   giveUp,
+	}
+	t.sampling.Store(&sampling)
+	// Spans are collected for a second, because exporting them singly takes several times as much CPU.
+	t.processor = sdktrace.NewBatchSpanProcessor(e,
+		sdktrace.WithMaxQueueSize(room),
+		sdktrace.WithMaxExportBatchSize(min(batching("MAX_EXPORT_BATCH_SIZE", batchMax, spansMax), (room+1)/2)),
+		sdktrace.WithBatchTimeout(time.Duration(batching("SCHEDULE_DELAY", 1000, delayMax))*time.Millisecond),
+		sdktrace.WithExportTimeout(time.Duration(batching("EXPORT_TIMEOUT", 30_000, delayMax))*time.Millisecond))
 	return t, nil
 }
 
@@ -115,17 +116,15 @@ func (t *Tracer) Configure(trace string, perSecondMax int64) {
 	}
 	sampling, _ := samplingOf(trace, t.exporter.log)
 	t.sampling.Store(&sampling)
-	for _, l := range []*limit{&t.begun, &t.streamed} {
-		l.mu.Lock()
-		l.limit = float64(perSecondMax)
-		l.mu.Unlock()
+	for _, l := range []*rate.Limiter{t.begun, t.streamed} {
+		l.SetLimit(rate.Limit(perSecondMax))
+		l.SetBurst(int(perSecondMax))
 	}
 }
 
 // Begin decides whether a newly received message is traced. It returns the value for
-// entry.Publish.Trace, or nil if the message is not traced. able reports whether the state machine
-// can read that field; it is called only after all other checks.
-func (t *Tracer) Begin(s core.Sampling, r *message.Record, able func() bool) []byte {
+// entry.Publish.Trace, or nil if the message is not traced.
+func (t *Tracer) Begin(s core.Sampling, r *message.Record) []byte {
 	if s.Off {
 		return nil
 	}
@@ -141,7 +140,7 @@ func (t *Tracer) Begin(s core.Sampling, r *message.Record, able func() bool) []b
 		p = parent{trace: trace.TraceID(randomBytes(16))}
 	}
 	now := time.Now()
-	if !able() || !t.begun.take(now) {
+	if !t.begun.AllowN(now, 1) {
 		return nil
 	}
 	o := origin{trace: p.trace, parent: p.span, began: now, node: t.node}
@@ -156,7 +155,7 @@ func (t *Tracer) Streamed(x core.Step, r *message.Record, sampling func() core.S
 		return nil
 	}
 	now := time.Now()
-	if !t.streamed.take(now) {
+	if !t.streamed.AllowN(now, 1) {
 		return nil
 	}
 	o := origin{trace: p.trace, parent: p.span, began: now, node: t.node}
@@ -181,10 +180,16 @@ func randomBytes(n int) []byte {
 }
 
 // finished is a completed event in a traced message's life, such as a delivery, that waits to be
-// exported as a span.
+// exported as a span. The SDK's processor only asks it for its SpanContext, and passes it on.
 type finished struct {
+	sdktrace.ReadOnlySpan // nil
 	endpoint.Delivery
 	over time.Time
+}
+
+// SpanContext tells the processor that the span is sampled.
+func (*finished) SpanContext() trace.SpanContext {
+	return trace.SpanContext{}.WithTraceFlags(trace.FlagsSampled)
 }
 
 // Applied queues spans for the events of traced messages that the state machine has reported; over
@@ -199,7 +204,7 @@ func (t *Tracer) Applied(steps []*core.Step, over uint64) {
 	for _, x := range steps {
 		x.Applied = now.UnixNano()
 		if x.Kind != core.StepPublished && x.Kind != core.StepDelivered {
-			t.enqueue(finished{endpoint.Delivery{Step: x}, now})
+			t.enqueue(endpoint.Delivery{Step: x}, now)
 		}
 	}
 }
@@ -217,7 +222,7 @@ func (t *Tracer) Published(client string, e *session.Event) {
 }
 
 // Delivered queues the span of a delivery that was written to the socket.
-func (t *Tracer) Delivered(d endpoint.Delivery) { t.enqueue(finished{d, time.Now()}) }
+func (t *Tracer) Delivered(d endpoint.Delivery) { t.enqueue(d, time.Now()) }
 
 // Context is the traceparent of a delivery, "" where it is not known.
 func (t *Tracer) Context(x *core.Step) string {
@@ -228,51 +233,14 @@ func (t *Tracer) Context(x *core.Step) string {
 	return "00-" + o.trace.String() + "-" + span(o.trace, x).String() + "-01"
 }
 
-func (t *Tracer) enqueue(x finished) {
-	select {
-	case t.finished <- x:
-	default:
+// enqueue drops a span itself if the processor is full, because the processor does not tell what it drops.
+func (t *Tracer) enqueue(d endpoint.Delivery, over time.Time) {
+	if t.exporter.waiting.Add(1) > t.room {
+		t.exporter.waiting.Add(-1)
 		t.dropped.Add(1)
+		return
 	}
-	if len(t.finished) >= cap(t.finished)/2 {
-		t.hurry.Wake()
-	}
-}
-
-// work encodes the queued spans and exports them. It collects them for a second, because exporting
-// them singly takes several times as much CPU.
-func (t *Tracer) work() {
-	defer close(t.done)
-	tick := time.NewTicker(time.Duration(batching("SCHEDULE_DELAY", 1000, delayMax)) * time.Millisecond)
-	defer tick.Stop()
-	limit := batching("MAX_EXPORT_BATCH_SIZE", batchMax, spansMax)
-	var spans wire
-	for stop := false; !stop; {
-		select {
-		case <-tick.C:
-		case <-t.hurry:
-		case <-t.quit:
-			stop = true
-		}
-		for len(t.finished) > 0 { // this goroutine is the only receiver
-			t.sendBatch(&spans, limit)
-		}
-	}
-}
-
-// sendBatch exports up to limit spans. A panic loses only that batch.
-func (t *Tracer) sendBatch(spans *wire, limit int) {
-	defer panics.Recover(t.exporter.log, panics.Exporter, nil)
-	n := 0
-	for *spans = (*spans)[:0]; n < limit && len(t.finished) > 0; {
-		x := <-t.finished
-		if t.span(spans, &x) {
-			n++
-		}
-	}
-	if n > 0 {
-		t.exporter.export(*spans, n)
-	}
+	t.processor.OnEnd(&finished{Delivery: d, over: over})
 }
 
 // Stop exports the remaining spans, and gives up when ctx is done. Call it only once.
@@ -280,14 +248,9 @@ func (t *Tracer) Stop(ctx context.Context) error {
 	if t == nil {
 		return nil
 	}
-	close(t.quit)
-	select {
-	case <-t.done:
-	case <-ctx.Done():
-	}
-	t.giveUp()
-	<-t.done
-	return t.exporter.client.Stop(context.WithoutCancel(ctx))
+	defer t.giveUp()
+	defer context.AfterFunc(ctx, t.giveUp)()
+	return t.processor.Shutdown(context.WithoutCancel(ctx))
 }
 
 // Counts are the tracer's totals since it started.

@@ -19,9 +19,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
-	"github.com/understudy-mq/understudy/cmd/spans"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/spans"
 )
 
 const sampledParent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
@@ -42,8 +42,6 @@ func record(headers ...any) *message.Record {
 		Properties: message.AppendProperties(nil, &p),
 	}
 }
-
-func able() bool { return true }
 
 // tracer returns a Tracer that exports to r. change, if not nil, modifies its options.
 func tracer(t *testing.T, r *spans.Receiver, change func(*Options)) *Tracer {
@@ -116,7 +114,7 @@ func TestAShareOfTheMessagesWithoutAContextIsTraced(t *testing.T) {
 	defer x.Stop(t.Context())
 	traces := map[string]bool{}
 	for range 100_000 {
-		if b := x.Begin(x.Sampling(), record(), able); b != nil {
+		if b := x.Begin(x.Sampling(), record()); b != nil {
 			o, ok := decode(string(b))
 			if !ok || o.parent.IsValid() {
 				t.Fatalf("a trace begins with %+v, %v", o, ok)
@@ -127,7 +125,7 @@ func TestAShareOfTheMessagesWithoutAContextIsTraced(t *testing.T) {
 	if len(traces) < 800 || len(traces) > 1200 {
 		t.Errorf("%d of 100,000 messages are traced, want some 1,000", len(traces))
 	}
-	if x.Begin(x.Sampling(), record("traceparent", strings.TrimSuffix(sampledParent, "1")+"0"), able) != nil {
+	if x.Begin(x.Sampling(), record("traceparent", strings.TrimSuffix(sampledParent, "1")+"0")) != nil {
 		t.Error("a message is traced whose publisher says that it is not to be")
 	}
 }
@@ -138,20 +136,12 @@ func TestNoMoreMessagesAreTracedInASecondThanSet(t *testing.T) {
 	began := time.Now()
 	n := 0
 	for range 1000 {
-		if x.Begin(x.Sampling(), record("traceparent", sampledParent), able) != nil {
+		if x.Begin(x.Sampling(), record("traceparent", sampledParent)) != nil {
 			n++
 		}
 	}
 	if limit := 11 + int(10*time.Since(began).Seconds()); n < 10 || n > limit {
 		t.Errorf("%d messages are traced, want 10 to %d", n, limit)
-	}
-}
-
-func TestNothingIsTracedWhileTheStateMachineCannotReadTraces(t *testing.T) {
-	x := tracer(t, receiver(t), nil)
-	defer x.Stop(t.Context())
-	if x.Begin(x.Sampling(), record("traceparent", sampledParent), func() bool { return false }) != nil {
-		t.Error("a publish says that it is traced, to a machine that cannot read that")
 	}
 }
 
@@ -257,7 +247,7 @@ func TestOpenTelemetrysVariablesTakeEffect(t *testing.T) {
 
 // steps returns the steps of a message that is published, delivered twice and accepted.
 func steps(x *Tracer) []*core.Step {
-	trace := string(x.Begin(x.Sampling(), record("traceparent", sampledParent), able))
+	trace := string(x.Begin(x.Sampling(), record("traceparent", sampledParent)))
 	of := func(kind core.StepKind, attempt uint32) *core.Step {
 		s := &core.Step{
 			Kind:    kind,
@@ -369,7 +359,7 @@ func TestNoCallerWaitsForACollector(t *testing.T) {
 			r := receiver(t)
 			t.Setenv("OTEL_BSP_MAX_QUEUE_SIZE", "64")
 			t.Setenv("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", "16")
-			t.Setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "500")
+			t.Setenv("OTEL_BSP_EXPORT_TIMEOUT", "500")
 			said := make(lines, 10)
 			x := tracer(t, r, func(o *Options) { o.Logger = slog.New(slog.NewTextHandler(said, nil)) })
 			r.Fail(fault)
@@ -384,6 +374,7 @@ func TestNoCallerWaitsForACollector(t *testing.T) {
 			defer cancel()
 			said.next(ctx, t, "spans cannot be sent")
 			r.Fail(nil)
+			x.Applied(way, 0)
 			said.next(ctx, t, "sending spans has resumed")
 			if _, err := r.Await(ctx, func(all []spans.Span) bool { return len(all) > 0 }); err != nil {
 				t.Fatalf("no span after the collector's return: %v", err)
@@ -394,7 +385,7 @@ func TestNoCallerWaitsForACollector(t *testing.T) {
 			for want := "cannot be sent"; len(said) > 0; { // on a busy host, another request may time out
 				said.next(ctx, t, want)
 				if want == "cannot be sent" {
-					want = "are sent again"
+					want = "has resumed"
 				} else {
 					want = "cannot be sent"
 				}
@@ -414,7 +405,7 @@ func TestAStopDoesNotWaitForACollectorThatHangs(t *testing.T) {
 	if err := x.Stop(ctx); err != nil {
 		t.Error(err)
 	}
-	if took := time.Since(began); took > timeout { // the timeout of one request
+	if took := time.Since(began); took > 10*time.Second { // the timeout of one request
 		t.Errorf("the stop took %v", took)
 	}
 }
@@ -427,6 +418,7 @@ func TestSendingHTTPToAGRPCPortLogsTheRemedy(t *testing.T) {
 	collector := grpc.NewServer()
 	go func() { _ = collector.Serve(port) }()
 	defer collector.Stop()
+	t.Setenv("OTEL_BSP_EXPORT_TIMEOUT", "1000")
 	said := make(lines, 10)
 	x := tracer(t, receiver(t), func(o *Options) {
 		o.Endpoint, o.Logger = "http://"+port.Addr().String(), slog.New(slog.NewTextHandler(said, nil))
@@ -463,8 +455,8 @@ func TestOversizedBatchVariablesAreCapped(t *testing.T) {
 	if err := x.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if n := len(r.Spans()); n != 1 || cap(x.finished) != spansMax {
-		t.Errorf("%d spans came, of %d at most", n, cap(x.finished))
+	if n := len(r.Spans()); n != 1 || x.room != spansMax {
+		t.Errorf("%d spans came, of %d at most", n, x.room)
 	}
 }
 

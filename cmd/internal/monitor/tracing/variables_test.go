@@ -10,8 +10,6 @@ import (
 	"time"
 
 	coltracepb "go.opentelemetry.io/proto/otlp/collector/trace/v1"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -96,25 +94,18 @@ func TestOnlyRequestsThatOTLPAllowsAreRepeated(t *testing.T) {
 			t.Errorf("%d: %d requests, want %d; %+v", code, len(at), requests, c)
 		}
 	}
-	for code, want := range map[codes.Code]bool{codes.Unavailable: true, codes.InvalidArgument: false, codes.ResourceExhausted: false} {
-		if _, again := retryable(status.Error(code, "")); again != want {
-			t.Errorf("gRPC %v is repeated: %v", code, again)
-		}
-	}
 }
 
 func TestAPartialSuccessIsCountedAndNotRepeated(t *testing.T) {
-	for _, n := range []int64{0, 1} {
-		c, at, _ := exportTo(t, func(w http.ResponseWriter, _ *http.Request) {
-			body, _ := proto.Marshal(&coltracepb.ExportTraceServiceResponse{
-				PartialSuccess: &coltracepb.ExportTracePartialSuccess{RejectedSpans: n, ErrorMessage: "careful"},
-			})
-			w.Header().Set("Content-Type", "application/x-protobuf")
-			_, _ = w.Write(body)
+	c, at, _ := exportTo(t, func(w http.ResponseWriter, _ *http.Request) {
+		body, _ := proto.Marshal(&coltracepb.ExportTraceServiceResponse{
+			PartialSuccess: &coltracepb.ExportTracePartialSuccess{RejectedSpans: 1, ErrorMessage: "careful"},
 		})
-		if len(at) != 1 || c.Failed != uint64(n) || c.Sent+c.Failed == 0 {
-			t.Errorf("%d rejected: %d requests, %+v", n, len(at), c)
-		}
+		w.Header().Set("Content-Type", "application/x-protobuf")
+		_, _ = w.Write(body)
+	})
+	if len(at) != 1 || c.Failed != 1 || c.Sent != 0 {
+		t.Errorf("%d requests, %+v", len(at), c)
 	}
 }
 

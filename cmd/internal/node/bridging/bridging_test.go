@@ -14,7 +14,7 @@ import (
 
 func TestOnlyTheLeaderRunsAShovelAndAGroupOutOfServiceDoesNotDeleteIt(t *testing.T) {
 	groupstest.Run(t, 2, func(t *testing.T, c *groupstest.Cluster) {
-		c.Start(entry.Level)
+		c.Start()
 		c.Apply(groupstest.Data, &entry.VhostParameter{
 			Vhost:     groupstest.Vhost,
 			Component: bridge.ComponentShovel,
@@ -44,7 +44,7 @@ func TestBridgesReadTheDemandAndTheBindings(t *testing.T) {
 	groupstest.Run(t, 1, func(t *testing.T, c *groupstest.Cluster) {
 		n := c.Nodes[0]
 		look := Look(lookups.Vhosts{Groups: n.Set, Home: groupstest.Home}, nil)
-		c.Start(entry.Level)
+		c.Start()
 		client := n.Client("user")
 		bind := &entry.QueueBind{Binding: entry.Binding{Ref: groupstest.Channel, Source: "amq.topic", Destination: "q", Key: "a.*"}}
 		client.Apply(&entry.QueueDeclare{Ref: groupstest.Channel, Name: "q", Durable: true}, bind)

@@ -44,6 +44,7 @@ func (f *Finder) Known() map[bridge.Bridge]bool {
 	known := map[bridge.Bridge]bool{}
 	read := map[uint64]bool{}
 	incomplete := false
+	held := f.groups.Held()
 	for _, group := range f.groups.Data() {
 		if f.o.ReadyIn(group) != nil {
 			incomplete = true
@@ -65,6 +66,7 @@ func (f *Finder) Known() map[bridge.Bridge]bool {
 			switch b.VhostID = home.ID; {
 			case !ok, b.Component == bridge.ComponentAgreed:
 			case b.Component == bridge.ComponentShovel, b.Component == bridge.ComponentMigration:
+				b.Held = held
 				known[b] = leads
 			default:
 				federates[b.Vhost] = append(federates[b.Vhost], b)
@@ -74,6 +76,7 @@ func (f *Finder) Known() map[bridge.Bridge]bool {
 			resources, ok := f.federated(group, vhost)
 			read[group] = read[group] && ok
 			for _, link := range bridge.Links(parameters, resources, f.o.IsAdministrator) {
+				link.Held = held
 				known[link] = leads
 			}
 		}

@@ -53,7 +53,7 @@ type job struct {
 
 // run works until ctx ends, and retries after every failure.
 func (j *job) run(ctx context.Context) {
-	for delay := firstRetry; ctx.Err() == nil; delay = min(2*delay, lastRetry) {
+	for pauses := task.Doubling(firstRetry, lastRetry); ctx.Err() == nil; {
 		work := j.standBy
 		if j.primary {
 			work = j.backUp
@@ -64,9 +64,9 @@ func (j *job) run(ctx context.Context) {
 			j.setError(err)
 		}
 		if time.Since(began) > lastRetry {
-			delay = firstRetry
+			pauses.Reset()
 		}
-		task.Sleep(ctx, delay)
+		task.Sleep(ctx, pauses.NextBackOff())
 	}
 	next := j.s.view.Load().plan
 	if !next.PointInTime || next.To != j.plan.To || next.S3.Endpoint != j.plan.S3.Endpoint {
@@ -124,11 +124,11 @@ func (j *job) newest(ctx context.Context, place backup.Place) (*backup.Backup, e
 	if err != nil {
 		return nil, err
 	}
-	list = backup.Related(list, j.s.o.Groups.ClusterID())
+	list = backup.Own(list, j.s.o.Groups.ClusterID())
 	j.mu.Lock()
 	j.current = ""
 	for _, b := range list { // after a failover, the former primary's backup has the recovery point
-		if b.Until.After(j.until) {
+		if b.State != backup.Unreadable && b.Until.After(j.until) {
 			j.until = b.Until
 		}
 	}

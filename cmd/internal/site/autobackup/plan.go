@@ -38,7 +38,7 @@ type plan struct {
 	api.BackupPlan
 	Revision string    `json:"revision"` // unique for each time that a plan is set
 	Since    time.Time `json:"since"`
-	Paused   bool      `json:"paused,omitempty"`
+	Paused   bool      `json:"paused,omitempty"` // in the stored plan, only after a restore by 0.7.0 or older
 }
 
 func seconds(n int64) time.Duration { return time.Duration(n) * time.Second }
@@ -52,6 +52,14 @@ func (p *plan) allowedAge() time.Duration {
 	return seconds(p.EverySeconds)*5/4 + margin
 }
 
+// span returns the time before a new backup's start that the older ones cover if all begin on schedule. It leaves out a
+// tenth of an interval, because successive backups overlap, and one more than Keep would otherwise stay.
+func (p *plan) span() time.Duration {
+	const keepMax = 200 // more of the longest intervals would overflow
+	every := seconds(p.EverySeconds)
+	return min(time.Duration(p.Keep-1), keepMax*intervalMax/every)*every - every/10
+}
+
 // withoutSecrets returns the plan as the API shows it.
 func (p *plan) withoutSecrets() *api.BackupPlan {
 	shown := p.BackupPlan
@@ -59,7 +67,7 @@ func (p *plan) withoutSecrets() *api.BackupPlan {
 	return &shown
 }
 
-// Plan returns the stored plan, and reports whether backups run by it.
+// Plan returns the stored plan, and reports whether it is in force.
 func (s *Service) Plan() (api.BackupPlan, bool) {
 	p := load[plan](s.o.Groups, PlanParameter)
 	return p.BackupPlan, p.Revision != "" && !p.Paused
@@ -128,15 +136,4 @@ func store(ctx context.Context, set *groups.Set, name, text string) error {
 		return api.Unavailable{Err: fmt.Errorf("the cluster has not confirmed the change, so check before retrying: %w", err)}
 	}
 	return nil
-}
-
-// Pause suspends the automatic backups of a restored cluster. It may be a copy of a cluster that is
-// still running, whose backups it would otherwise replace with its own.
-func Pause(ctx context.Context, set *groups.Set) error {
-	p := load[plan](set, PlanParameter)
-	if p.Revision == "" {
-		return nil
-	}
-	p.Paused = true
-	return store(ctx, set, PlanParameter, encode(p))
 }

@@ -69,7 +69,7 @@ func (s *Service) probe(ctx context.Context, q probeRequest, meanwhile func(mark
 	}
 	cleanup, stop := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout)
 	defer stop()
-	return cmp.Or(err, place.Remove(cleanup, marker))
+	return errors.Join(err, place.Remove(cleanup, marker))
 }
 
 func readMarker(ctx context.Context, place backup.Place, marker string) error {

@@ -1,7 +1,6 @@
 package autobackup
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -16,7 +15,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/task"
 )
@@ -46,6 +44,7 @@ type Service struct {
 	view        atomic.Pointer[view]
 	job         atomic.Pointer[job] // nil unless this node leads
 	downloading atomic.Bool
+	offered     offered
 	workers     task.Workers[assignment]
 }
 
@@ -69,7 +68,7 @@ var statusMethod = peer.Method[statusRequest, api.BackupStatus]{Name: "backup-st
 
 // New returns a Service, and registers its handlers for the other nodes.
 func New(o Options) *Service {
-	s := &Service{o: o}
+	s := &Service{o: o, offered: offered{audited: map[string]time.Time{}}}
 	s.view.Store(new(view))
 	statusMethod.Serve(o.Groups.Peers(), s.jobStatus)
 	probeMethod.Serve(o.Groups.Peers(), s.answerProbe)
@@ -103,6 +102,7 @@ func (s *Service) step(ctx context.Context) error {
 // refresh reads the replicated state.
 func (s *Service) refresh() *view {
 	v := &view{plan: load[plan](s.o.Groups, PlanParameter)}
+	v.plan.Paused = v.plan.Paused || s.o.Groups.Held()
 	if r := load[record](s.o.Groups, recordParameter); r.Revision == v.plan.Revision {
 		v.record = r
 	}
@@ -118,13 +118,14 @@ func (s *Service) audit(ctx context.Context, by, event, text string) {
 
 // Set checks a plan on every node, and replaces the cluster's plan with it.
 func (s *Service) Set(ctx context.Context, by string, p api.BackupPlan) (accepted api.BackupAccepted, err error) {
-	if err := cmp.Or(s.o.Groups.ReadOnly(), validate(p)); err != nil {
+	if err := s.o.Groups.ReadOnly(); err != nil {
 		return accepted, err
 	}
-	if !feature.AutomaticBackups.In(s.o.Groups.Level(groups.System)) {
-		return accepted, api.Conflict{
-			Err: errors.New("older versions cannot take automatic backups: finalize the upgrade first (see understudy upgrade status)"),
-		}
+	if s.o.Groups.Held() {
+		return accepted, api.Conflict{Err: errors.New(api.HeldReason)}
+	}
+	if err := validate(p); err != nil {
+		return accepted, err
 	}
 	recipients, err := s.recipients(p.BackupEncryption)
 	if err != nil {
@@ -139,6 +140,28 @@ func (s *Service) Set(ctx context.Context, by string, p api.BackupPlan) (accepte
 	}
 	s.audit(ctx, by, "backup_set", strings.TrimSpace(p.To+" "+p.S3.Endpoint))
 	return accepted, nil
+}
+
+// GoLive lets a restored cluster act outside itself, which also resumes its backups.
+func (s *Service) GoLive(ctx context.Context, by string) error {
+	if err := s.o.Groups.ReadOnly(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	_, err := s.o.Groups.CatchUp(ctx, groups.System)
+	if p := load[plan](s.o.Groups, PlanParameter); err == nil && p.Paused {
+		p.Paused = false
+		err = store(ctx, s.o.Groups, PlanParameter, encode(p))
+	}
+	if err == nil {
+		err = s.o.Groups.SetHeld(ctx, false)
+	}
+	if err != nil {
+		return api.Unavailable{Err: err}
+	}
+	s.audit(ctx, by, "went_live", "")
+	return nil
 }
 
 // recipients returns the keys to encrypt a backup to. It refuses to copy encrypted data to an
@@ -158,9 +181,6 @@ func (s *Service) recipients(e api.BackupEncryption) (none backup.Recipients, er
 func (s *Service) Delete(ctx context.Context, by string) error {
 	if err := s.o.Groups.ReadOnly(); err != nil {
 		return err
-	}
-	if !feature.AutomaticBackups.In(s.o.Groups.Level(groups.System)) { // no plan can exist
-		return nil
 	}
 	if err := store(ctx, s.o.Groups, PlanParameter, ""); err != nil {
 		return err

@@ -3,8 +3,10 @@ package autobackup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
@@ -78,8 +80,8 @@ func (j *job) verify(ctx context.Context, place backup.Place, last record, curre
 	related := backup.Related(list, j.s.o.Groups.ClusterID())
 	for _, b := range related {
 		fault := last.Damaged[b.ID]
-		if all || (b.ID == current && last.Backup != current) {
-			if fault, err = j.firstFault(ctx, b); err != nil {
+		if all || (b.ID == current && last.Backup != current) || strings.Contains(fault, backup.CannotRead) {
+			if fault, err = j.firstFault(ctx, b, current); err != nil {
 				return err
 			}
 			if b.ID == current && fault == "" {
@@ -90,7 +92,7 @@ func (j *job) verify(ctx context.Context, place backup.Place, last record, curre
 	}
 	var removed []string
 	if intact != nil {
-		removed = backup.Prune(ctx, list, intact, j.plan.Keep, j.s.o.Logger)
+		removed = backup.Prune(ctx, list, intact, j.plan.Keep, j.plan.span(), j.s.o.Logger)
 	}
 	for _, b := range related { // Prune or the command "backup verify" may have found more damage
 		if b.State == backup.Damaged || b.State == backup.Short {
@@ -104,12 +106,19 @@ func (j *job) verify(ctx context.Context, place backup.Place, last record, curre
 	return store(ctx, j.s.o.Groups, recordParameter, encode(next))
 }
 
-// firstFault reads a backup, and describes its first fault. It returns "" for an intact backup.
-func (j *job) firstFault(ctx context.Context, b *backup.Backup) (string, error) {
+// firstFault reads a backup, and describes its first fault. It returns "" for an intact backup. Only the current backup
+// is an error if it cannot be read, because an older one would otherwise stop the verification and pruning of all.
+func (j *job) firstFault(ctx context.Context, b *backup.Backup, current string) (string, error) {
+	if b.ID == current && b.State == backup.Unreadable {
+		return "", errors.New(b.ID + ": " + b.Fault)
+	}
 	faults, err := b.Check(ctx, j.reporter("verifying backup "+b.ID))
+	if err != nil && b.ID != current && ctx.Err() == nil {
+		return b.ID + ": " + backup.CannotRead + err.Error(), nil
+	}
 	if err != nil || len(faults) == 0 {
 		return "", err
 	}
-	j.s.o.Logger.Error("a backup is damaged", "backup", b.ID, "file", faults[0].File, "fault", faults[0].What)
+	j.s.o.Logger.Error("a backup is damaged or unreadable", "backup", b.ID, "file", faults[0].File, "fault", faults[0].What)
 	return faults[0].File + ": " + faults[0].What, nil
 }

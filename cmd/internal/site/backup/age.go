@@ -61,6 +61,7 @@ func ParsePublicKeys(texts []string) (r Recipients, err error) {
 		if isSecret(text) {
 			return r, errors.New("a private key was given: only its public key (age1...) belongs on the host that takes backups")
 		}
+		//lint:ignore SA1019 users have X25519 keys, and post-quantum ones are accepted too
 		keys, err := age.ParseRecipients(strings.NewReader(text))
 		if err != nil { // err is not returned, because it may quote a secret
 			return r, errors.New("a value is not an age public key (age1...), or a file with one a line: create one with understudy backup generate-key")
@@ -91,6 +92,9 @@ func readKeys(path string) (string, error) {
 	}
 	defer f.Close()
 	b, err := io.ReadAll(io.LimitReader(f, keyFileBytes))
+	if err := textfile.Check(b); err != nil {
+		return "", err
+	}
 	return string(textfile.Decode(b)), err
 }
 
@@ -118,6 +122,7 @@ func ReadIdentities(path string) (ids Identities, err error) {
 
 // GenerateKey returns a new age key pair.
 func GenerateKey() (public, private string, err error) {
+	//lint:ignore SA1019 older versions of the age command cannot open a backup with a post-quantum key
 	id, err := age.GenerateX25519Identity()
 	if err != nil {
 		return "", "", err

@@ -52,6 +52,9 @@ func (b *Backup) applyDamage() {
 			b.State, b.Fault, b.Until = Damaged, name+" is missing", time.Time{}
 		}
 	}
+	if b.usable() && b.refusal != nil && !b.verified {
+		b.State, b.Fault = Unreadable, CannotRead+b.refusal.Error()
+	}
 }
 
 // Check is Verify, and also records the result in b and in the storage: it writes a note for the

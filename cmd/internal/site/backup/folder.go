@@ -137,32 +137,38 @@ func (f folder) Open(_ context.Context, name string) (io.ReadCloser, error) {
 	return f.fs.Open(f.at(name))
 }
 
-// List implements Place. It lists only the direct subdirectories whose names are backup IDs.
+// List implements Place.
 func (f folder) List(ctx context.Context) (list []File, err error) {
-	dirs, err := f.fs.List(f.path)
-	for _, dir := range dirs {
-		if err != nil || ctx.Err() != nil {
-			return nil, errors.Join(err, ctx.Err())
-		}
-		if !isID(dir) {
-			continue
-		}
-		var names []string
-		if names, err = f.fs.List(f.at(dir)); errors.Is(err, os.ErrNotExist) { // the backup was removed concurrently
-			err = nil
-		}
-		for _, name := range names {
-			info, err := f.fs.Stat(f.at(dir + "/" + name))
-			if errors.Is(err, os.ErrNotExist) {
-				continue
-			}
-			if err != nil {
-				return nil, err
-			}
-			list = append(list, File{dir + "/" + name, info.Size(), info.ModTime()})
+	top, err := f.fs.List(f.path)
+	if err != nil {
+		return nil, err
+	}
+	add := func(name string) {
+		switch info, err := f.fs.Stat(f.at(name)); {
+		case errors.Is(err, os.ErrNotExist): // it was removed concurrently
+		case err != nil:
+			list = append(list, File{Name: name, err: err})
+		case !info.IsDir():
+			list = append(list, File{Name: name, Bytes: info.Size(), Written: info.ModTime()})
 		}
 	}
-	return list, err
+	for _, entry := range top {
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		if !isID(entry) {
+			add(entry)
+			continue
+		}
+		names, err := f.fs.List(f.at(entry))
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
+			list = append(list, File{Name: entry + "/", err: err})
+		}
+		for _, name := range names {
+			add(entry + "/" + name)
+		}
+	}
+	return list, nil
 }
 
 // Remove implements Place. It also removes a backup's directory once that is empty.

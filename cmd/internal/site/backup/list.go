@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/url"
 	"path"
 	"slices"
 	"strings"
@@ -26,8 +27,12 @@ const (
 	Short      State = "short"      // a log piece is missing or damaged; earlier times can be restored
 	Unfinished State = "unfinished" // the backup is in progress, or was interrupted
 	Damaged    State = "damaged"
-	Newer      State = "newer" // the backup's format is too new for this version
+	Newer      State = "newer"      // the backup's format is too new for this version
+	Unreadable State = "unreadable" // the storage refuses a file; the backup may be intact
 )
+
+// CannotRead begins the description of a fault that may end without any change to the backup.
+const CannotRead = "it cannot be read: "
 
 // Backup describes one stored backup.
 type Backup struct {
@@ -55,6 +60,7 @@ type Backup struct {
 
 	listed   condition
 	notes    []string // the names of its damage notes
+	refusal  error    // why the storage does not hand out one of its files
 	verified bool     // it has passed Check
 
 	identities []age.Identity // set by Unlock
@@ -83,17 +89,22 @@ func rank(f File) int {
 }
 
 // List returns the backups in p, oldest first. It reads only their manifests; Verify reads the
-// other files.
+// other files. It fails only if the storage as a whole cannot be read.
 func List(ctx context.Context, p Place) ([]*Backup, error) {
 	files, err := p.List(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", p, err)
 	}
+	return backupsOf(ctx, p, files)
+}
+
+// backupsOf returns the backups to which the files of p belong.
+func backupsOf(ctx context.Context, p Place, files []File) ([]*Backup, error) {
 	slices.SortFunc(files, func(a, b File) int { return cmp.Compare(a.Name, b.Name) })
 	var list []*Backup
 	for _, f := range files {
 		id, name, _ := strings.Cut(f.Name, "/")
-		if !isID(id) || name == "" {
+		if !isID(id) || (name == "" && f.err == nil) {
 			continue
 		}
 		if len(list) == 0 || list[len(list)-1].ID != id {
@@ -103,17 +114,30 @@ func List(ctx context.Context, p Place) ([]*Backup, error) {
 		b := list[len(list)-1]
 		b.Files++
 		b.Bytes += f.Bytes
-		if err := b.addFile(ctx, f, name); err != nil {
-			return nil, err
+		err := b.addFile(ctx, f, name)
+		if ctx.Err() != nil || errors.As(err, new(*url.Error)) { // an outage says nothing about this backup
+			return nil, cmp.Or(err, ctx.Err())
 		}
+		b.refusal = cmp.Or(b.refusal, f.err, err)
 	}
 	for _, b := range list {
+		if i := slices.IndexFunc(files, func(f File) bool { return f.archived && belongsTo(f, b.ID) }); i >= 0 && b.refusal == nil {
+			b.refusal = tryOpen(ctx, p, files[i].Name)
+		}
 		b.validate()
 		b.listed = condition{b.State, b.Fault, b.Until}
 		b.applyDamage()
 	}
 	slices.SortStableFunc(list, func(a, b *Backup) int { return a.sortTime().Compare(b.sortTime()) })
 	return list, nil
+}
+
+func tryOpen(ctx context.Context, p Place, name string) error {
+	in, err := p.Open(ctx, name)
+	if err != nil {
+		return err
+	}
+	return in.Close()
 }
 
 // addFile records a file as the backup's manifest, a log file, a damage note or a snapshot. Files
@@ -161,6 +185,14 @@ func (b *Backup) validate() {
 	b.EncryptedTo = m.recipients()
 	switch {
 	case b.State == Damaged:
+		return
+	case m.Format == 0 && b.refusal != nil:
+		b.State = Unreadable
+		b.Fault = CannotRead + b.refusal.Error()
+		b.Until = b.Began // it reaches at least this far
+		for _, x := range b.pieces {
+			b.Until = latest(b.Until, x.until)
+		}
 		return
 	case m.Format == 0:
 		b.State = Unfinished

@@ -52,7 +52,7 @@ func (m *meter) Write(p []byte) (int, error) {
 func Choose(list []*Backup, id string, at time.Time, progress func(done, total int64)) (*Past, *Backup, error) {
 	b, err := choose(list, id, at)
 	if err != nil {
-		return nil, nil, err
+		return nil, b, err
 	}
 	return &Past{b, at, b.meter(progress)}, b, nil
 }
@@ -72,7 +72,33 @@ func choose(list []*Backup, id string, at time.Time) (*Backup, error) {
 	if err != nil {
 		return nil, err
 	}
-	return b, b.refuseReplaced(usable, at)
+	if i := slices.IndexFunc(list, func(x *Backup) bool { return id == "" && x.mayOutdo(b, at) }); i >= 0 {
+		return nil, fmt.Errorf("backup %s may be newer than %s, but %s. Make it readable, or give it up with --backup %[2]s",
+			list[i].ID, b.ID, list[i].Fault)
+	}
+	if err := b.refuseReplaced(usable, at); err != nil {
+		return b, err
+	}
+	if err := b.refuseCopy(usable, at); err != nil {
+		return b, err
+	}
+	if b.State == Short && id == "" && at.IsZero() { // the restore would silently lack the messages behind the damage
+		return b, fmt.Errorf("backup %s %w: %s. Repair it, or give up the later part with --at %s --backup %[1]s",
+			b.ID, ErrShort, b.Fault, moment(b.Until))
+	}
+	return b, nil
+}
+
+// ErrShort is the error of Choose if the newest backup cannot be read to its end. Choose returns that backup with it.
+var ErrShort = errors.New("is short")
+
+// mayOutdo reports whether b is unreadable, and might otherwise be restored in place of the chosen backup. A restore that
+// skipped it would silently lose the newer messages.
+func (b *Backup) mayOutdo(chosen *Backup, at time.Time) bool {
+	if at.IsZero() {
+		return b.State == Unreadable && (b.Began.After(chosen.Began) || b.Until.After(chosen.Until))
+	}
+	return b.State == Unreadable && b.Began.After(chosen.Began) && !at.Before(b.Began)
 }
 
 // latestCovering returns the newest backup that covers a time, or else that with the latest recovery

@@ -13,13 +13,15 @@ import (
 )
 
 // Place is the storage for backups: a directory or an S3 bucket. File names are separated by
-// slashes.
+// slashes. Both kinds have this contract, which TestEveryKindOfPlaceKeepsTheContract checks.
 type Place interface {
 	// Put writes a file of size bytes. The file appears under its name only once it is complete, and
-	// is durable when Put returns.
+	// is durable when Put returns. It may be repeated with the same content.
 	Put(ctx context.Context, name string, from io.Reader, size int64) error
+	// Open returns os.ErrNotExist for a missing file.
 	Open(ctx context.Context, name string) (io.ReadCloser, error)
-	// List returns the files in no particular order. It may include files that belong to no backup.
+	// List returns the files at the top and those of backups, in no particular order. A backup that
+	// cannot be read is no error.
 	List(ctx context.Context) ([]File, error)
 	// Remove removes files, in no order. A file that does not exist is no error.
 	Remove(ctx context.Context, names ...string) error
@@ -32,6 +34,9 @@ type File struct {
 	Name    string
 	Bytes   int64
 	Written time.Time
+
+	archived bool  // the store has moved it to a class from which it may not be readable
+	err      error // why it cannot be examined; Name then ends with a slash if it is a backup's directory
 }
 
 // placeError marks a failure of the backup storage, as opposed to one of the cluster.

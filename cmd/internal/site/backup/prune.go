@@ -18,21 +18,26 @@ const (
 
 // Prune removes the backups of a list that are older than the newest keep intact ones, and
 // abandoned unfinished backups. It returns the IDs of the removed backups, and logs its failures. A
-// keep of 0 keeps all. current is the caller's newest backup, which is never removed.
+// keep of 0 keeps all. current is the caller's newest backup, which is never removed. A span above 0
+// also keeps the usable backups that end less than that before current begins. Each failover begins a
+// backup, and would otherwise shorten the time that can be restored.
 //
 // Prune is the only function that removes older backups. A backup counts as intact only if it has
 // passed Check since it was listed, so Prune reads the backups that it keeps.
-func Prune(ctx context.Context, list []*Backup, current *Backup, keep int, log *slog.Logger) (removed []string) {
+func Prune(ctx context.Context, list []*Backup, current *Backup, keep int, span time.Duration, log *slog.Logger) (removed []string) {
 	if keep <= 0 {
 		return nil
 	}
 	if later := successor(list, current); later != nil {
-		log.Warn("older backups are kept while a later primary uses the same destination", "cluster", later.Cluster)
+		log.Warn("older backups are kept while a later primary uses the same destination, or a recent backup is unreadable",
+			"cluster", later.Cluster, "backup", later.ID)
 		return nil
 	}
-	gone := surplus(list, current, keep, func(b *Backup) bool { return b.State == Whole })
+	recent := func(b *Backup) bool { return span > 0 && b.usable() && current.From.Sub(b.Until) < span }
+	gone := slices.DeleteFunc(surplus(list, current, keep, func(b *Backup) bool { return b.State == Whole }), recent)
 	if len(gone) > 0 {
-		gone = surplus(list, current, keep, func(b *Backup) bool { return b.State == Whole && b.counts(ctx, log) })
+		intact := func(b *Backup) bool { return b.State == Whole && b.counts(ctx, log) }
+		gone = slices.DeleteFunc(surplus(list, current, keep, intact), recent)
 	}
 	for _, b := range append(gone, abandoned(list)...) {
 		if err := remove(ctx, b.in, b.ID); err != nil {
@@ -55,10 +60,12 @@ func (b *Backup) counts(ctx context.Context, log *slog.Logger) bool {
 }
 
 // successor returns a recent backup of a later primary, or nil. If there is one, current is from a
-// former primary that has missed the failover, or from the original of a restored cluster.
+// former primary that has missed the failover, or from the original of a restored cluster. A
+// backup whose manifest is unreadable may be such a one.
 func successor(list []*Backup, current *Backup) *Backup {
 	for _, b := range Related(list, current.Cluster) {
-		if b.manifest.Seed.Generation.Over(current.manifest.Seed.Generation) && current.From.Sub(b.written()) < unfinishedExpiry {
+		later := b.manifest.Seed.Generation.Over(current.manifest.Seed.Generation) || b.listed.state == Unreadable
+		if later && current.From.Sub(b.written()) < unfinishedExpiry {
 			return b
 		}
 	}
@@ -67,8 +74,8 @@ func successor(list []*Backup, current *Backup) *Backup {
 
 // surplus returns the backups that are older than the newest keep intact ones of current's series.
 // Of each other cluster that may still exist, it spares the newest intact backup and the one with
-// the latest recovery point. Backups that have a damaged manifest or a newer format are left to the
-// operator.
+// the latest recovery point. Backups that have a damaged or unreadable manifest, or a newer format,
+// are left to the operator.
 func surplus(list []*Backup, current *Backup, keep int, intact func(*Backup) bool) (gone []*Backup) {
 	last := lastBackups(list)
 	saved := map[string]bool{} // the clusters of which an intact backup is kept
@@ -98,7 +105,7 @@ func (b *Backup) continuous() bool {
 // times that a continuous one covers, and so replaces none while continuous backups may still be written.
 func (b *Backup) replaces(other *Backup, list []*Backup) bool {
 	recent := func(x *Backup) bool { return x.continuous() && b.From.Sub(x.written()) < clusterExpiry }
-	return b.continuous() || !other.continuous() || !other.usable() || !slices.ContainsFunc(Related(list, b.Cluster), recent)
+	return b.continuous() || !other.continuous() || other.State == Damaged || !slices.ContainsFunc(Related(list, b.Cluster), recent)
 }
 
 // hasEarlierSpan reports whether a continuous backup of b's cluster began before b.
@@ -171,10 +178,10 @@ func family(list []*Backup, cluster string) map[string]bool {
 }
 
 // Related returns the backups of a cluster and of the clusters related to it by promotions, and the
-// backups that are too damaged to name their cluster.
+// damaged or unreadable backups whose cluster is unknown.
 func Related(list []*Backup, cluster string) []*Backup {
 	kin := family(list, cluster)
 	return slices.DeleteFunc(slices.Clone(list), func(b *Backup) bool {
-		return !kin[b.Cluster] && (b.Cluster != "" || b.State != Damaged)
+		return !kin[b.Cluster] && (b.Cluster != "" || (b.State != Damaged && b.State != Unreadable))
 	})
 }

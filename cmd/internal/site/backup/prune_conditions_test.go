@@ -113,7 +113,7 @@ func TestPruneRemovesOnlyBackupsThatIntactOnesReplace(t *testing.T) {
 		{"a1 b2 a26", 1, "a1"},
 	} {
 		list, current := describedBackups(c.list, &unreadablePlace{})
-		if got := strings.Join(Prune(t.Context(), list, current, c.keep, slog.New(slog.DiscardHandler)), " "); got != c.removed {
+		if got := strings.Join(Prune(t.Context(), list, current, c.keep, 0, slog.New(slog.DiscardHandler)), " "); got != c.removed {
 			t.Errorf("keeping %d of %q removes %q, want %q", c.keep, c.list, got, c.removed)
 		}
 	}
@@ -124,7 +124,7 @@ func TestPruneReadsBackupsOnlyBeforeARemovalAndWarnsOfEachUnreadableOne(t *testi
 		var p unreadablePlace
 		var lines strings.Builder
 		list, _ := describedBackups(words, &p)
-		Prune(t.Context(), list, list[len(list)-1], 1, slog.New(slog.NewTextHandler(&lines, nil)))
+		Prune(t.Context(), list, list[len(list)-1], 1, 0, slog.New(slog.NewTextHandler(&lines, nil)))
 		if p.opened != want || strings.Count(lines.String(), "WARN") != want {
 			t.Errorf("%s: %d files were opened, and the log is %q", words, p.opened, lines.String())
 		}
@@ -138,5 +138,13 @@ func TestABackupThatIsTooDamagedToNameItsClusterIsRelatedToAll(t *testing.T) {
 	}
 	if list, _ = describedBackups("z1 b2", nil); len(Related(list, "z")) != 1 {
 		t.Error("another cluster's successor is related")
+	}
+}
+
+func TestFailoversDoNotShortenTheTimeThatBackupsCover(t *testing.T) {
+	list, current := describedBackups("a1 a20:continuous a30:noted a40 a41 b42 b43 c44", &unreadablePlace{})
+	removed := Prune(t.Context(), list, current, 2, 21*time.Hour, slog.New(slog.DiscardHandler))
+	if got := strings.Join(removed, " "); got != "a30 a1" {
+		t.Errorf("%q are removed", got)
 	}
 }

@@ -159,7 +159,7 @@ var runs = map[string]func(t *testing.T, o RunOptions, change func()) error{
 		o.SkipVerify = true
 		id := take(t, o).ID
 		all := list(t, o.To)
-		Prune(t.Context(), all, all[slices.IndexFunc(all, func(b *Backup) bool { return b.ID == id })], keep, o.Logger)
+		Prune(t.Context(), all, all[slices.IndexFunc(all, func(b *Backup) bool { return b.ID == id })], keep, 0, o.Logger)
 		return nil
 	},
 }
@@ -362,11 +362,11 @@ func TestAFormerPrimaryRemovesNoBackupWhileItsSuccessorWrites(t *testing.T) {
 		b.verified = true
 	}
 	quiet := slog.New(slog.DiscardHandler)
-	if removed := Prune(t.Context(), list, list[2], 1, quiet); len(removed) > 0 {
+	if removed := Prune(t.Context(), list, list[2], 1, 0, quiet); len(removed) > 0 {
 		t.Errorf("the former primary removes %v", removed)
 	}
 	promoted.manifest.Seed.Generation.Number = 0
-	if removed := Prune(t.Context(), list, list[2], 1, quiet); !slices.Equal(removed, []string{"1"}) {
+	if removed := Prune(t.Context(), list, list[2], 1, 0, quiet); !slices.Equal(removed, []string{"1"}) {
 		t.Errorf("without a successor the primary removes %v", removed)
 	}
 }

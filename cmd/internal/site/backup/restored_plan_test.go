@@ -3,13 +3,14 @@ package backup
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
-func TestARestoredNodeNeverRunsTheAutomaticBackupsOfItsOriginal(t *testing.T) {
+func TestARestoredNodeRunsTheAutomaticBackupsOnlyOnceItIsLive(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		c, o := source(t)
 		original := start(t, c)
@@ -23,11 +24,14 @@ func TestARestoredNodeNeverRunsTheAutomaticBackupsOfItsOriginal(t *testing.T) {
 		before := list(t, automatic)
 
 		into, _ := restoreTo(t, o.To, time.Time{})
-		start(t, into)
+		copied := start(t, into)
+		nodetest.Call(t, copied, http.MethodPut, "/api/backup", fmt.Sprintf(`{"to":%q}`, automatic.String()), http.StatusConflict)
 		time.Sleep(time.Minute)
 		if after := list(t, automatic); len(after) != len(before) {
 			t.Errorf("the destination had %d backups before the restore, and has %d", len(before), len(after))
 		}
+		nodetest.Call(t, copied, http.MethodPost, "/api/go-live", "", http.StatusNoContent)
+		nodetest.Eventually(t, "the backups resume", func() bool { return len(list(t, automatic)) > len(before) })
 	})
 }
 
@@ -43,5 +47,27 @@ func TestARestoredClusterIsANewDeploymentForSidecars(t *testing.T) {
 		if before == nil || after == nil || after == before {
 			t.Errorf("the deployment was %v, and is %v", before, after)
 		}
+	})
+}
+
+func TestARestoredCopyFencesItsOriginalOnlyOnceItIsLive(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		c.LinkFenceTokenFile = c.LinkServeTokenFile
+		original := start(t, c)
+		take(t, o)
+		into, _ := restoreTo(t, o.To, time.Time{})
+		into.LinkSource, into.LinkTokenFile = c.Link, c.LinkServeTokenFile
+		copied := start(t, into)
+		fenced := func() bool {
+			_, body := nodetest.Ask(t, original, "/api/link")
+			return strings.Contains(body, `"fenced":true`)
+		}
+		time.Sleep(time.Minute)
+		if fenced() {
+			t.Error("the copy has fenced its original")
+		}
+		nodetest.Call(t, copied, http.MethodPost, "/api/go-live", "", http.StatusNoContent)
+		nodetest.Eventually(t, "the original is fenced", fenced)
 	})
 }

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"os"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link"
+	"github.com/understudy-mq/understudy/link/wire"
 )
 
 // RunOptions name the cluster to back up and the destination.
@@ -169,16 +172,33 @@ func (r *run) begin(ctx context.Context, tries int) (*taking, error) {
 	}
 }
 
+// job returns the fields of a heartbeat that tell this run's job from the others.
+func (r *run) job() wire.Beat {
+	const named = 8 // the newest backups may be unfinished, or those of another job
+	b := wire.Beat{Destination: r.o.To.String(), Continuous: r.o.Follow}
+	f, local := r.o.To.(folder)
+	if !local {
+		return b
+	}
+	b.Host, _ = os.Hostname()   // without a name, the path alone counts
+	ids, _ := f.fs.List(f.path) // the backup itself reports a failure of the directory
+	ids = slices.DeleteFunc(ids, func(name string) bool { return !isID(name) })
+	slices.Sort(ids)
+	for _, id := range ids[max(0, len(ids)-named):] {
+		b.Earlier = append(b.Earlier, wire.BackupName(id))
+	}
+	return b
+}
+
 func (r *run) taking(id string) *taking {
-	t := &taking{o: &r.o, id: id, tap: link.NewTapOn(r.o.Host, id, r.o.TokenFile, r.o.TLS)}
+	t := &taking{o: &r.o, id: id, tap: link.NewTap(r.o.Host, id, r.o.TokenFile, r.o.TLS)}
 	if r.o.Transport != nil {
 		t.tap = link.NewTapThrough(r.o.Transport, id)
 	}
 	t.watch = newWatch(t.tap, r.o.Sources)
 	t.watch.encrypted = len(r.o.EncryptTo.keys) > 0
 	if r.o.Transport == nil && r.o.To != nil { // a node watches its own backups
-		t.watch.destination = r.o.To.String()
-		t.watch.continuous = r.o.Follow
+		t.watch.job = r.job()
 	}
 	ctx, stop := context.WithCancel(r.lifetime)
 	done := make(chan struct{})

@@ -243,7 +243,11 @@ func (b *bucket) List(ctx context.Context) (list []File, err error) {
 		if o.Err != nil {
 			return nil, o.Err
 		}
-		list = append(list, File{strings.TrimPrefix(o.Key, b.prefix), o.Size, o.LastModified})
+		name := strings.TrimPrefix(o.Key, b.prefix)
+		if dir, _, below := strings.Cut(name, "/"); name != "" && (!below || isID(dir)) {
+			archived := o.StorageClass == "GLACIER" || o.StorageClass == "DEEP_ARCHIVE"
+			list = append(list, File{Name: name, Bytes: o.Size, Written: o.LastModified, archived: archived})
+		}
 	}
 	return list, ctx.Err()
 }

@@ -4,11 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/internal/secretfile"
 	"github.com/understudy-mq/understudy/internal/textfile"
-	"github.com/understudy-mq/understudy/internal/tokenfile"
 )
 
 // StoreFiles say how to reach an S3 store. CA and Credentials are paths, which may be empty.
@@ -31,11 +30,10 @@ func (s StoreFiles) Read() (api.BackupStore, error) {
 	if err != nil { // the path is left out, because the keys themselves may have been given
 		return store, fmt.Errorf("--s3-credentials-file: %w", errors.Unwrap(err))
 	}
-	if lines := tokenfile.Parse(text); len(lines) == 1 {
-		store.AccessKey, store.SecretKey, _ = strings.Cut(lines[0], ":")
+	keys, err := secretfile.Login(text, "ACCESS_KEY:SECRET_KEY")
+	if err != nil {
+		return store, fmt.Errorf("--s3-credentials-file: %w", err)
 	}
-	if store.AccessKey == "" || store.SecretKey == "" {
-		return store, errors.New("--s3-credentials-file must hold one line of the form ACCESS_KEY:SECRET_KEY")
-	}
+	store.AccessKey, store.SecretKey = keys[0], keys[1]
 	return store, nil
 }

@@ -43,6 +43,9 @@ func (r *run) find(ctx context.Context, id string) ([]*Backup, *Backup, error) {
 	if i < 0 {
 		return list, nil, damaged{id, "its manifest is missing"}
 	}
+	if list[i].State == Unreadable { // it would otherwise count as damaged, and be removed
+		return nil, nil, list[i].refusal
+	}
 	return list, list[i], nil
 }
 
@@ -53,7 +56,7 @@ func (r *run) prune(ctx context.Context, list []*Backup, current *Backup) {
 			r.o.Logger.Warn("abandoned uploads could not be removed", "error", err)
 		}
 	}
-	Prune(ctx, list, current, r.o.Keep, r.o.Logger)
+	Prune(ctx, list, current, r.o.Keep, 0, r.o.Logger)
 }
 
 // upkeep prunes the storage, after verifying the run's current backup if verify is set. It returns

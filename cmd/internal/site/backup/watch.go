@@ -34,9 +34,7 @@ type watch struct {
 	addresses []string
 	encrypted bool // whether the backup is encrypted
 	now       func() time.Time
-	// destination and continuous are those of wire.Beat.
-	destination string
-	continuous  bool
+	job       wire.Beat // has the fields that tell the backup's job from the others
 
 	mu      sync.Mutex
 	nodes   []nodeStatus       // in the order of addresses
@@ -89,7 +87,8 @@ func (w *watch) run(ctx context.Context, log *slog.Logger) {
 }
 
 func (w *watch) beat(ctx context.Context, i int) {
-	b := wire.Beat{Encrypted: w.encrypted, Destination: w.destination, Continuous: w.continuous}
+	b := w.job
+	b.Encrypted = w.encrypted
 	w.mu.Lock()
 	if n := w.nodes[i]; n.Backups && n.Cluster == w.cluster && len(w.kept) > 0 {
 		b.Cluster = w.cluster
@@ -125,7 +124,10 @@ func (w *watch) done(ctx context.Context, log *slog.Logger) {
 	for i, a := range w.addresses {
 		w.mu.Lock()
 		knows := w.nodes[i].Backups
-		last := wire.Beat{Done: true, Cluster: w.cluster, Restorable: w.until, Destination: w.destination, Continuous: w.continuous}
+		last := w.job
+		last.Done = true
+		last.Cluster = w.cluster
+		last.Restorable = w.until
 		w.mu.Unlock()
 		if knows {
 			wait.Go(func() {

@@ -34,6 +34,8 @@ const (
 	inviteTimeout = time.Minute
 )
 
+var errOtherSecret = errors.New("it has another secret, or lacks the setting sites")
+
 // Asker calls the nodes of the setting sites.
 type Asker struct {
 	host platform.Host
@@ -137,7 +139,7 @@ func (a *Asker) call(ctx context.Context, method, address, path string, answer a
 	response, err := a.web.Do(r)
 	if failed, ok := errors.AsType[*url.Error](err); ok {
 		if errors.Is(err, pairing.ErrUnpinned) {
-			return errors.New("it has another secret, or lacks the setting sites")
+			return errOtherSecret
 		}
 		return failed.Err // the wrapping error only adds the URL
 	}

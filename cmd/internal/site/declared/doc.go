@@ -7,5 +7,5 @@
 //
 // Not guaranteed: that a site is noticed which the settings do not list.
 //
-// Concurrency: a Service is safe from any goroutine. An Asker belongs to one goroutine.
+// Concurrency: a Service and an Asker are safe from any goroutine.
 package declared

@@ -114,8 +114,8 @@ func TestASiteIsRecoveredOnlyIfTheOtherIsKnownToBeEmpty(t *testing.T) {
 
 func TestASiteIsRecoveredOnlyIfItIsKnownToHaveNoQuorum(t *testing.T) {
 	for east, want := range map[string]Action{
-		"leaderless":                              Recover,
-		"leaderless empty empty":                  Recover,
+		"leaderless":             Recover,
+		"leaderless empty empty": Recover,
 		"leaderless leaderless empty empty empty": Recover,
 		"leaderless silent silent":                Wait,
 		"leaderless empty silent":                 Wait,

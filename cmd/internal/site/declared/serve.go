@@ -44,8 +44,8 @@ func reply(w http.ResponseWriter, answer any, err error) {
 	wire.WriteJSON(w, http.StatusOK, answer)
 }
 
-// ServeHTTP answers for a running node. The link port has checked the secret. The routes with which a node joins are
-// those of the admin API, so that one procedure serves both ports.
+// ServeHTTP answers for a running node. The link port or the peer port has checked the caller. The routes with which
+// a node joins are those of the admin API, so that one procedure serves all three ports.
 func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch r.Method + " " + r.URL.Path {
 	case "GET " + pathState:
@@ -86,7 +86,7 @@ func (s *Service) state() State {
 			x.Replaced = append(x.Replaced, Primary{p.Former, p.Generation})
 		}
 	}
-	// There is no list of sites until an upgrade is finalized.
+	// The stored data of an older release has no list of sites.
 	own := s.o.Groups.Link(groups.System)
 	if len(sites.Sites) == 0 && own.Role == core.RolePromoted && !own.Revived() && s.o.Site.Failover().Dismissed() {
 		x.Generation = own.Generation
@@ -118,7 +118,7 @@ func (s *Service) invite(r *http.Request) (none api.Invitation, err error) {
 	}
 	if former := s.awaitedFormer(site); former != "" {
 		return none, errors.New("its confirms wait for the former standby, which may have been promoted. Give this site its volumes " +
-			"back. If they are permanently lost, run at the primary: understudy standby forget " + safetext.ShellWord(former))
+			"back. If they are permanently lost, run at the primary: understudy standby forget --force " + safetext.ShellWord(former))
 	}
 	if err := s.removeFormer(ctx, site); err != nil {
 		return none, err
@@ -143,7 +143,7 @@ func (s *Service) awaitedFormer(site string) string {
 		}
 	}
 	if readers := slices.Sorted(maps.Keys(s.o.Site.StandbyPositions())); len(sites) == 0 && len(readers) > 0 {
-		return readers[0] // there is no list of sites until an upgrade is finalized
+		return readers[0] // the stored data of an older release has no list of sites
 	}
 	return ""
 }
@@ -152,7 +152,7 @@ func (s *Service) awaitedFormer(site string) string {
 func (s *Service) mayBlock(group uint64) bool {
 	blocks := true // unless this node has a replica
 	s.o.Groups.View(group, func(m *core.Machine) {
-		blocks = slices.ContainsFunc(m.Confirms(), func(c core.Confirm) bool { return c.Mode != core.ConfirmAsync && c.Degrade < 0 })
+		blocks = slices.ContainsFunc(m.Confirms(), core.Confirm.Blocks)
 	})
 	return blocks && s.o.Groups.Link(group).Confirms != entry.GateOff
 }

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -65,6 +66,8 @@ type Options struct {
 type Service struct {
 	o        Options
 	findings atomic.Pointer[[]api.Problem]
+	// strangers are the listed addresses whose sites' secret this node does not accept.
+	strangers atomic.Pointer[[]string]
 }
 
 // wantedMethod returns the digests of a node's settings, by name.
@@ -74,6 +77,7 @@ var wantedMethod = peer.Method[peer.None, map[string]string]{Name: "declared"}
 func New(o Options) *Service {
 	s := &Service{o: o}
 	s.findings.Store(new([]api.Problem))
+	s.strangers.Store(new([]string))
 	wantedMethod.Serve(o.Groups.Peers(), func(peer.None) map[string]string {
 		digests := map[string]string{}
 		for _, x := range s.settings() {
@@ -116,14 +120,18 @@ func record(ctx context.Context, set *groups.Set, name, digest string) error {
 	return set.Commit(ctx, groups.System, entry.Append(nil, &entry.Parameter{Name: recordPrefix + name, Value: digest}), stored)
 }
 
-// Forget makes a restored cluster apply all settings again, because a restore turns failover and backups off.
+// LastSites returns the value of the setting sites with which the cluster last served. Backups have it too.
+func LastSites(set *groups.Set) string { return set.Parameter(recordPrefix + sitesName) }
+
+// Forget makes a restored cluster apply all settings again, because a restore turns failover off.
 func Forget(ctx context.Context, set *groups.Set) error {
 	return errors.Join(record(ctx, set, modeName, ""), record(ctx, set, failoverName, ""), record(ctx, set, backupName, ""))
 }
 
 // Tasks returns the tasks that apply the settings, and that look for a second primary.
 func (s *Service) Tasks() []task.Task {
-	return []task.Task{{Name: "declared protection", Interval: stepInterval, On: s.o.Groups.Changes(), Step: s.step}, s.watchTask()}
+	apply := task.Task{Name: "declared protection", Interval: stepInterval, On: s.o.Groups.Changes(), Step: s.step}
+	return []task.Task{apply, s.watchTask(), {Name: "sites' secret", Interval: secretInterval, Step: s.compareSecrets}}
 }
 
 // Problems returns the settings that are not in force. Only a leader has any.
@@ -138,6 +146,9 @@ func (s *Service) step(ctx context.Context) error {
 	declares := s.o.Config.Sites != ""
 	if declares {
 		found = s.checkSites()
+	}
+	if sites := s.o.Config.Sites; declares && s.serves() == nil && LastSites(s.o.Groups) != sites {
+		_ = record(ctx, s.o.Groups, sitesName, sites) // the next step repeats it
 	}
 	for _, x := range s.settings() {
 		declares = declares || x.value != nil || x.invalid != nil
@@ -211,6 +222,11 @@ func (s *Service) checkSites() (found []api.Problem) {
 	sites, _ := s.o.Config.DeclaredSites()
 	if len(sites) > 1 && s.serves() == nil && len(s.o.Pairing.Keyring().Sources()) == 0 && len(s.o.Site.StandbyPositions()) == 0 {
 		found = append(found, notInForce("sites", "The other site is not this cluster's standby.", remedy))
+	}
+	if strangers := *s.strangers.Load(); len(strangers) > 0 {
+		found = append(found, notInForce("sites-secret-file",
+			"The nodes at "+strings.Join(strangers, ", ")+" have another secret. A site that loses its data could not return.",
+			"Give all nodes the same file, and run at each site: understudy settings reload"))
 	}
 	if name := s.unlistedSite(); name != "" {
 		found = append(found, notInForce("sites",

@@ -21,6 +21,7 @@ const (
 	modeName     = "replication-mode"
 	failoverName = "failover"
 	backupName   = "backup-to"
+	sitesName    = "sites"
 )
 
 // settings returns the parts of the protection in the order in which they are applied. Failover is last, because it

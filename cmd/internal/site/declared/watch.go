@@ -2,6 +2,7 @@ package declared
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -16,6 +17,9 @@ import (
 
 // watchInterval is the time between two questions of a primary without a standby to the other site.
 const watchInterval = 500 * time.Millisecond
+
+// secretInterval is the time between two comparisons of the sites' secret.
+const secretInterval = 30 * time.Second
 
 // Primary is a cluster in one of its periods as the primary.
 type Primary struct {
@@ -59,6 +63,25 @@ func (s *Service) watch(ctx context.Context) error {
 	return task.Again
 }
 
+// compareSecrets looks for nodes with another sites' secret. Replication uses pinned keys, so nothing else would notice
+// them before a site has lost its data.
+func (s *Service) compareSecrets(ctx context.Context) error {
+	if s.o.Asker == nil {
+		return task.ErrDone
+	}
+	var strangers []string
+	if s.o.Groups.Leads(groups.System) {
+		s.o.Asker.Close() // an open connection would hide a change
+		for _, a := range s.o.Asker.Survey(ctx, s.state()).Answers {
+			if errors.Is(a.Err, errOtherSecret) {
+				strangers = append(strangers, a.Address)
+			}
+		}
+	}
+	s.strangers.Store(&strangers)
+	return task.Again
+}
+
 // otherSite returns the name of the pair's other site, or "".
 func (s *Service) otherSite() string {
 	pair, _ := s.o.Config.DeclaredSites()
@@ -70,7 +93,7 @@ func (s *Service) otherSite() string {
 	return ""
 }
 
-// isOtherCluster reports whether the list of sites has a cluster other than this one. Before an upgrade is finalized, the
+// isOtherCluster reports whether the list of sites has a cluster other than this one. While the list is empty, the
 // retained logs take the place of that list.
 func (s *Service) isOtherCluster(cluster string) bool {
 	sites := s.o.Site.Sites()

@@ -86,6 +86,11 @@ func (s Settings) lease() time.Duration { return 2 * s.fresh() }
 // expired.
 func (s Settings) grace() time.Duration { return s.fresh() * 3 / 4 }
 
+// WitnessTime is how long a read and a write of the witness may take together. A renewal begins when
+// the lease is no longer fresh, and must end before the clients are closed. The rest of that time
+// is left for delays in the node.
+func (s Settings) WitnessTime() time.Duration { return s.lease() - s.fresh() + s.grace()*2/3 }
+
 // DefaultOnLoss is how long confirms wait for a lost standby in a vhost without a link-on-loss
 // policy.
 func (s Settings) DefaultOnLoss() time.Duration { return s.Timeout() + time.Second }

@@ -6,7 +6,7 @@
 // file does not stop the node. The jobs are replicated, so they outlast a promotion, but not a restore.
 //
 // Not guaranteed: that the backup still exists, or that a time which was noted just before a crash
-// is saved. A job's time may be two minutes behind. Jobs with equal destinations count as one.
+// is saved. A job's time may be two minutes behind. Two hosts of one name count as one.
 //
 // Concurrency: one goroutine runs each Task. All other methods may be called from any goroutine.
 package lastbackup

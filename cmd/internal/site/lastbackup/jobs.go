@@ -37,10 +37,24 @@ type job struct {
 	health.BackupJob
 	Deployment string `json:"deployment"` // a restored cluster has another, and none of its original's jobs
 
-	due time.Time // when a report is to be stored
+	due   time.Time // when a report is to be stored
+	moved string    // the host of the stored job whose last backup the report's directory has, if any
 }
 
-func (j *job) parameter() string { return fmt.Sprint(jobPrefix, j.Continuous, "/", j.Destination) }
+func (j *job) parameter() string {
+	return strings.TrimSuffix(fmt.Sprint(jobPrefix, j.Continuous, "/", j.Destination, "\x00", j.Host), "\x00")
+}
+
+// continues reports whether a report is of a stored job. Equal paths on two hosts are different directories,
+// unless the one has the backups of the other.
+func (j *job) continues(old job) bool {
+	moved := j.Destination == old.Destination && j.moved == old.Host
+	return j.Continuous == old.Continuous && (moved || j.SharesDestination(old.BackupJob))
+}
+
+func shortened(text string) string {
+	return strings.ToValidUTF8(text[:min(len(text), jobTextBytes)], "")
+}
 
 // Jobs keeps the last backup of each outside job, so that a running job does not hide one that has stopped.
 type Jobs struct {
@@ -62,11 +76,16 @@ func (x *Jobs) Note(b *wire.Beat) {
 		return
 	}
 	j := job{BackupJob: health.BackupJob{
-		Destination: strings.ToValidUTF8(b.Destination[:min(len(b.Destination), jobTextBytes)], ""),
-		Continuous:  b.Continuous, Reader: b.Reader, Until: min(b.Restorable, time.Now().UnixMilli()),
+		Destination: shortened(b.Destination), Host: shortened(b.Host),
+		Continuous: b.Continuous, Reader: b.Reader, Until: min(b.Restorable, time.Now().UnixMilli()),
 	}}
-	replaces := func(old health.BackupJob) bool { return old.Continuous && old.Destination == j.Destination }
-	urgent := j.Continuous || slices.ContainsFunc(x.List(), replaces)
+	urgent := j.Continuous
+	for _, old := range x.List() {
+		urgent = urgent || (old.Continuous && j.SharesDestination(old))
+		if old.Continuous == j.Continuous && old.Destination == j.Destination && slices.Contains(b.Earlier, old.Reader) {
+			j.moved = old.Host
+		}
+	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	waiting, known := x.reported[j.parameter()]
@@ -143,7 +162,11 @@ func (x *Jobs) update(ctx context.Context, j job) (err error) {
 		return nil
 	}
 	j.Deployment = deployment
-	switch i := slices.IndexFunc(jobs, func(old job) bool { return old.parameter() == j.parameter() }); {
+	i := slices.IndexFunc(jobs, func(old job) bool { return old.parameter() == j.parameter() })
+	if i < 0 {
+		i = slices.IndexFunc(jobs, j.continues)
+	}
+	switch {
 	case i >= 0 && jobs[i].Deployment == deployment:
 		old := jobs[i]
 		// The names of backups begin with their times. A backup and its replacement both report for a moment.
@@ -154,6 +177,9 @@ func (x *Jobs) update(ctx context.Context, j job) (err error) {
 	case i < 0 && len(jobs) >= jobsKept:
 		dropped := slices.MinFunc(jobs, func(a, b job) int { return cmp.Compare(a.worth(deployment), b.worth(deployment)) })
 		err = x.commit(ctx, dropped.parameter(), "")
+	}
+	if i >= 0 && jobs[i].parameter() != j.parameter() {
+		err = x.commit(ctx, jobs[i].parameter(), "")
 	}
 	value, _ := json.Marshal(j) // it holds only strings and numbers
 	defer task.Sleep(ctx, jobInterval)

@@ -9,13 +9,12 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups/groupstest"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 	"github.com/understudy-mq/understudy/cmd/internal/site/sitemap"
-	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
 func TestARegularJobOutlastsSingleBackupsButNotARestore(t *testing.T) {
 	groupstest.Run(t, 1, func(t *testing.T, c *groupstest.Cluster) {
-		c.Start(entry.Level)
+		c.Start()
 		n := c.Nodes[0]
 		groupstest.Must(t, sitemap.RenewDeployment(t.Context(), n.Set))
 		jobs := NewJobs(n.Set)
@@ -39,6 +38,36 @@ func TestARegularJobOutlastsSingleBackupsButNotARestore(t *testing.T) {
 		groupstest.Must(t, sitemap.RenewDeployment(t.Context(), n.Set))
 		if list := jobs.List(); len(list) > 0 {
 			t.Errorf("a restored cluster has the jobs %+v", list)
+		}
+	})
+}
+
+func TestOnePathOnTwoHostsIsOneJobOnlyIfTheyShareItsBackups(t *testing.T) {
+	groupstest.Run(t, 1, func(t *testing.T, c *groupstest.Cluster) {
+		c.Start()
+		n := c.Nodes[0]
+		groupstest.Must(t, sitemap.RenewDeployment(t.Context(), n.Set))
+		jobs := NewJobs(n.Set)
+		n.Tasks.Start(jobs.Task())
+		for i, step := range []struct{ host, earlier, want string }{
+			{"", "", "[:false]"}, // an older program names no host
+			{"a", "", "[a:true]"},
+			{"b", "", "[a:true b:false]"},
+			{"b", "", "[a:true b:true]"},
+			{"c", "1", "[b:true c:true]"},
+		} {
+			jobs.Note(&wire.Beat{
+				Reader: wire.BackupName(fmt.Sprint(i)), Restorable: time.Now().UnixMilli(),
+				Destination: "/nightly", Host: step.host, Earlier: []string{wire.BackupName(step.earlier)},
+			})
+			time.Sleep(jobPrecision + 10*jobInterval)
+			var got []string
+			for _, j := range jobs.List() {
+				got = append(got, fmt.Sprint(j.Host, ":", j.Repeated))
+			}
+			if fmt.Sprint(got) != step.want {
+				t.Errorf("after report %d the jobs are %v, want %s", i, got, step.want)
+			}
 		}
 	})
 }

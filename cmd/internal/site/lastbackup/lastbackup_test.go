@@ -9,7 +9,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups/groupstest"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
-	"github.com/understudy-mq/understudy/core/entry"
 )
 
 func openDir(t *testing.T) *datadir.Dir {
@@ -32,7 +31,7 @@ func TestTheTimeReachesEveryMemberAndIsSavedThere(t *testing.T) {
 		for _, n := range c.Nodes {
 			all = append(all, Open(n.Set, openDir(t), n.Log))
 		}
-		c.Start(entry.Level)
+		c.Start()
 		for i, n := range c.Nodes {
 			n.Tasks.Start(all[i].Task())
 		}

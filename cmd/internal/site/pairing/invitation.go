@@ -86,6 +86,9 @@ func readInvitation(host platform.Host, path string) (invitation, error) {
 	if err != nil {
 		return invitation{}, fmt.Errorf("--pair-file: %w", err)
 	}
+	if err := textfile.Check(b); err != nil {
+		return invitation{}, fmt.Errorf("--pair-file %s: %w", path, err)
+	}
 	v, err := parseInvitation(string(textfile.Decode(b)))
 	if err != nil {
 		return v, fmt.Errorf("--pair-file %s: %w", path, err)

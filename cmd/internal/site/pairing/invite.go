@@ -9,14 +9,12 @@ import (
 	"net"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -37,9 +35,12 @@ type issued struct {
 	Members []uint64 `json:"members,omitempty"`
 }
 
+// errPaired refuses a second partner. It would replace the first, which could then be promoted, and could not fence this cluster.
+var errPaired = refuse("the primary is paired with another cluster. To replace that one, first run on the primary: understudy standby unpair")
+
 // Invite issues an invitation. Errors: api.Conflict, api.Unavailable.
 func (s *Service) Invite(ctx context.Context, n api.NewInvitation) (api.Invitation, error) {
-	if err := s.mayInvite(); err != nil {
+	if err := s.o.Refusal(); err != nil { // the operator would empty the site that may have the newest data
 		return api.Invitation{}, api.Conflict{Err: err}
 	}
 	if _, err := s.o.Port.open(); err != nil {
@@ -48,9 +49,15 @@ func (s *Service) Invite(ctx context.Context, n api.NewInvitation) (api.Invitati
 	valid := time.Duration(cmp.Or(n.ValidSeconds, time.Hour.Seconds()) * float64(time.Second))
 	v := invitation{Cluster: s.set.ClusterID(), Expires: s.set.Now(groups.System).Add(valid).UnixMilli(), Secret: rand.Text()}
 	err := s.change(ctx, func(r *register) error {
+		if len(r.Pair.Other.Nodes) > 0 {
+			return errPaired
+		}
 		r.issue(issued{ID: v.id(), Expires: v.Expires}, s.set.Now(groups.System))
 		return nil
 	})
+	if errors.Is(err, errPaired) {
+		return api.Invitation{}, api.Conflict{Err: err}
+	}
 	if err == nil {
 		err = s.publish(ctx)
 	}
@@ -109,16 +116,6 @@ func (s *Service) Revoke(ctx context.Context) error {
 	return nil
 }
 
-func (s *Service) mayInvite() error {
-	if err := s.o.Refusal(); err != nil { // the operator would empty the site that may have the newest data
-		return err
-	}
-	if !feature.Pairing.In(s.set.Level(groups.System)) {
-		return fmt.Errorf("pairing needs feature level %d: upgrade every node, then run `understudy upgrade finish`", feature.Pairing)
-	}
-	return nil
-}
-
 // unlisted returns the cluster's members whose public key for replication is not recorded yet.
 func (s *Service) unlisted() []uint64 {
 	nodes := s.read().Pair.Nodes
@@ -133,10 +130,6 @@ func (s *Service) warnings(v invitation) []string {
 	}
 	if slices.ContainsFunc(addresses(v.Nodes), isLoopback) {
 		list = append(list, "a loopback address works only for a standby on the same host: for another host, set --link to an address that it can reach")
-	}
-	if len(s.keys.Sources()) > 0 {
-		list = append(list, fmt.Sprintf("the cluster that uses this invitation replaces the paired site at %s, "+
-			"which can then neither replicate from this cluster nor be fenced by it", strings.Join(s.keys.Sources(), ", ")))
 	}
 	return list
 }
@@ -155,7 +148,7 @@ func (s *Service) redeem(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var answer welcome
-	err := s.mayInvite()
+	err := s.o.Refusal()
 	if err == nil {
 		now := s.set.Now(groups.System)
 		err = s.change(r.Context(), func(reg *register) (err error) {
@@ -199,6 +192,8 @@ func (r *register) redeem(q redemption, key string, now time.Time) (welcome, err
 		return welcome{}, refuse("the invitation expired before this node used it: replace --cluster by --join and the admin URL of node %d", i.Members[0])
 	case now.UnixMilli() > i.Expires:
 		return welcome{}, expired(i.Expires)
+	case !used && len(other.Nodes) > 0:
+		return welcome{}, errPaired
 	case !used && q.Node != q.Members[0]:
 		return welcome{}, fmt.Errorf("node %d of this site has to use the invitation first", q.Members[0])
 	case !used:

@@ -103,8 +103,8 @@ func TestAnInvitationAdmitsEachNodeOfOneClusterOnce(t *testing.T) {
 		{"s", "x", 1, 0, "used by a node 1", true},
 		{"s", "b", 2, 100, "", false},
 		{"s", "c", 3, 101, "--join", true},
-		{"t", "y", 1, 200, "", false},
-		{"s", "a", 1, 0, "used by another cluster", true},
+		{"t", "y", 1, 200, "paired with another cluster", true},
+		{"s", "a", 1, 0, "", false},
 	} {
 		_, err := r.redeem(redemption{
 			Secret:  step.secret,

@@ -79,7 +79,7 @@ func (p *Port) open() (address string, err error) {
 			p.cfg.Peer)
 	}
 	if !p.covers(host) {
-		if p.own, err = p.host.Listen("tcp", net.JoinHostPort(host, port)); err != nil {
+		if p.own, err = p.host.ListenAs(net.JoinHostPort(host, port)); err != nil {
 			return "", fmt.Errorf("cannot open the link port: %w; set --link to a free address", err)
 		}
 		_, port, _ = net.SplitHostPort(p.own.Addr().String())

@@ -99,7 +99,7 @@ func (s *Service) Guard(link http.Handler) http.Handler {
 		case r.URL.Path == pathRedeem:
 			s.redeem(w, r)
 		case !s.Trusted(r):
-			reply(w, nil, refuse("the caller's key is not pinned: it is not a member of the paired site, or a newer invitation has replaced that site"))
+			reply(w, nil, refuse("the caller's key is not pinned: it is not a member of the paired site, or the pairing has ended"))
 		case r.URL.Path == pathNodes:
 			s.exchanged(w, r)
 		case r.URL.Path == pathReport:

@@ -34,7 +34,7 @@ func (s *Service) FetchReport(ctx context.Context, node api.PairNode, profileSec
 		return json.NewDecoder(io.LimitReader(body, reportBytesMax)).Decode(&report)
 	})
 	if err != nil {
-		return report, fmt.Errorf("node %d at %s is unreachable or runs an older release: %w", node.ID, node.Address, err)
+		return report, fmt.Errorf("node %d at %s is unreachable: %w", node.ID, node.Address, err)
 	}
 	return report, nil
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -110,8 +109,6 @@ func (s *Service) Refusal() error {
 		return api.Conflict{Err: errors.New("this revived cluster does not know which cluster had replaced it. " + pairAnew)}
 	case len(s.otherSite()) == 0:
 		return api.Conflict{Err: errors.New("the former primary's addresses are not known: set --link-source on this cluster's nodes. " + pairAnew)}
-	case !feature.RejoinWhileRunning.In(s.groups.Level(groups.System)):
-		return api.Conflict{Err: errors.New("the cluster's upgrade is not finished: run understudy upgrade finish, or rejoin a stopped node with --data")}
 	}
 	return s.o.Refusal()
 }
@@ -331,8 +328,7 @@ func (p *progress) summary(complete bool, blocked, silent, step string) (state, 
 	case blocked != "":
 		return api.RejoinBlocked, blocked
 	case p.Plan == nil && silent != "":
-		return api.RejoinWaiting, "the former primary is not fenced yet, and " + silent +
-			" is unreachable, refuses this cluster or runs an older version"
+		return api.RejoinWaiting, "the former primary is not fenced yet, and " + silent + " is unreachable or refuses this cluster"
 	case p.Plan == nil:
 		return api.RejoinWaiting, "no fenced node of the former primary answers yet"
 	case !p.Started:

@@ -42,7 +42,7 @@ type offer struct {
 	Plan       *plan             `json:"plan,omitempty"`    // set if the node is to carry it out now
 	Links      []string          `json:"links,omitempty"`   // the former primary's link addresses
 
-	// Positions are the Cuts with their terms and rolling hashes. Older releases send none.
+	// Positions are the Cuts with their terms and rolling hashes.
 	Positions []wire.Position `json:"positions,omitempty"`
 	// Pair is the sender's Options.Pair, if it was revived.
 	Pair string `json:"pair,omitempty"`

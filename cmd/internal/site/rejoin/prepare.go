@@ -250,11 +250,11 @@ func (p *preparation) seed(ctx context.Context, former *datadir.Dir) error {
 		To: p.dir.Path(nextDir), Logger: p.log, Replayed: p.Replayed,
 	}
 	cuts, err := standby.AskCuts(ctx, o, p.Plan.Standby)
-	for pause := offerInterval; err != nil && !errors.Is(err, standby.ErrNoRewind); pause = min(2*pause, callTimeout) {
+	for pauses := task.Doubling(offerInterval, callTimeout); err != nil && !errors.Is(err, standby.ErrNoRewind); {
 		remedy := "Start the primary, or repair the network. " + WayBack(p.dir)
 		p.log.Warn("cannot reach the new primary to rewind; trying again", "error", err, "remedy", remedy)
 		p.waiting("the node is rejoining as a standby, and waits for the primary at " + strings.Join(p.Sources, ", ") + ". " + remedy)
-		if !task.Sleep(ctx, pause) {
+		if !task.Sleep(ctx, pauses.NextBackOff()) {
 			return err
 		}
 		cuts, err = standby.AskCuts(ctx, o, p.Plan.Standby)

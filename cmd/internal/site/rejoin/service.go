@@ -117,9 +117,9 @@ func newCaller(o Options) (*Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.caller = link.NewCallerOn(o.Host, tokenFile(&o.Config), secure)
-	s.local = link.NewCallerOn(o.Host, o.Config.LinkFenceTokenFile, secure)
-	s.pinned = link.NewCallerOn(o.Host, "", o.Keys.ClientTLS())
+	s.caller = link.NewCaller(o.Host, tokenFile(&o.Config), secure)
+	s.local = link.NewCaller(o.Host, o.Config.LinkFenceTokenFile, secure)
+	s.pinned = link.NewCaller(o.Host, "", o.Keys.ClientTLS())
 	return s, nil
 }
 

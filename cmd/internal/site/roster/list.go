@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/linkmode"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
@@ -32,6 +33,7 @@ type Promotion struct {
 	Generation entry.Generation  `json:"generation"`
 	Cuts       map[uint64]uint64 `json:"cuts"` // the last entry, by group
 	Lossless   bool              `json:"lossless,omitempty"`
+	Rejoined   bool              `json:"rejoined,omitempty"` // Former's site has become a standby, so Former is fenced
 }
 
 // List is the list of sites. The zero List has none.
@@ -51,6 +53,14 @@ type List struct {
 	// ended with this revision, but the standby may not know it yet.
 	Successor string `json:"successor,omitempty"`
 	Withdrawn uint64 `json:"withdrawn,omitempty"`
+	// Required is the standby without which the cluster's mode lets no group confirm anything after its entry in
+	// RequiredAfter. Only force or a weaker mode ends that, so the standby can rely on it after the primary's loss.
+	Required      string            `json:"required,omitempty"`
+	RequiredAfter map[uint64]uint64 `json:"required_after,omitempty"`
+	// ChangesUntil is not 0 while a mode may be changing, so that Required cannot be relied on. It is a stamp in milliseconds.
+	ChangesUntil int64 `json:"changes_until,omitempty"`
+
+	linkmode.Default
 }
 
 func (l *List) index(cluster string) int {
@@ -67,6 +77,11 @@ func (l *List) Site(cluster string) Site {
 
 // HasThirdSite reports whether a promotion can leave a site behind that takes no part in it.
 func (l *List) HasThirdSite() bool { return len(l.Sites) > 2 }
+
+// hasPartner reports whether a site besides the primary is listed, other than those that may only read.
+func (l *List) hasPartner() bool {
+	return slices.ContainsFunc(l.Sites, func(s Site) bool { return s.Cluster != l.Primary && !s.ReadOnly })
+}
 
 // IsFurther reports whether a cluster is listed, and belongs neither to the primary nor to the site with a name. A cluster
 // without a name counts as that site's if it has the place in the pair, or if no other could.
@@ -105,6 +120,7 @@ func (l *List) Lead(own Site, generation entry.Generation, from *Promotion) {
 		l.Generation = generation
 		l.Synchronous = ""
 		l.Awaited = ""
+		l.Required = ""
 		l.vacate()
 	}
 	l.Enter(own)
@@ -113,6 +129,9 @@ func (l *List) Lead(own Site, generation entry.Generation, from *Promotion) {
 // Enter adds or updates a site's entry, and reports whether the list has room for it. A new cluster takes the place
 // of the site's earlier ones.
 func (l *List) Enter(s Site) bool {
+	for i, p := range l.Promotions {
+		l.Promotions[i].Rejoined = p.Rejoined || (!s.ReadOnly && slices.Contains(s.Formers, p.Former))
+	}
 	if i := l.index(s.Cluster); i >= 0 {
 		s.Formers = l.Sites[i].Formers
 		l.Sites[i] = s

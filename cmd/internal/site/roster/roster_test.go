@@ -155,3 +155,17 @@ func TestNoGroupWaitsForOneStandbyWhileAnotherMayBePromoted(t *testing.T) {
 		t.Error("the second standby never became the synchronous successor")
 	}
 }
+
+func TestTheListRemembersARejoinAfterThatSiteIsRemoved(t *testing.T) {
+	var l List
+	l.Lead(Site{Cluster: "b"}, entry.Generation{Number: 1, Cluster: "b"}, &Promotion{Former: "a"})
+	l.Enter(Site{Cluster: "reader", Source: "b", Formers: []string{"a"}, ReadOnly: true})
+	if l.Promotions[0].Rejoined {
+		t.Error("a site that may only read has vouched for the former primary")
+	}
+	l.Enter(Site{Cluster: "a2", Source: "b", Formers: []string{"a"}})
+	l.Remove("a2")
+	if p, _ := l.Promotion("a", entry.Generation{}); !p.Rejoined {
+		t.Errorf("the promotion is %+v", p)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/linkmode"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 const (
@@ -87,8 +89,7 @@ func (l *List) encode() string {
 	return fmt.Sprintf("%020d %s", l.Revision, text)
 }
 
-// Change applies an idempotent edit to a primary's list, and appoints the successor. It does nothing until the
-// cluster has a deployment id, because older nodes would not compare the revisions.
+// Change applies an idempotent edit to a primary's list, and appoints the successor.
 func (s *Store) Change(ctx context.Context, edit func(*List)) error {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
@@ -97,9 +98,11 @@ func (s *Store) Change(ctx context.Context, edit func(*List)) error {
 		next := was.stored.list()
 		edit(&next)
 		if !s.set.IsStandby() {
-			next.Appoint(s.facts(was.Names))
+			f := s.facts(was.Names)
+			next.Appoint(f)
+			s.noteMode(&next, was, f)
 		}
-		if was.Deployment == "" || next.encode() == was.encode() {
+		if next.encode() == was.encode() {
 			return nil
 		}
 		if err := s.set.ReadOnly(); err != nil {
@@ -109,6 +112,31 @@ func (s *Store) Change(ctx context.Context, edit func(*List)) error {
 		cmd := entry.Append(nil, &entry.Parameter{Name: core.ParameterSites, Value: next.encode()})
 		if err := s.set.Commit(ctx, groups.System, cmd, func() bool { return s.Await().Revision > was.Revision }); err != nil {
 			return fmt.Errorf("the list of sites cannot be changed now: %w", err)
+		}
+	}
+}
+
+// noteMode updates the default of the replication mode, and the standby that the mode requires.
+func (s *Store) noteMode(l *List, was *View, f Facts) {
+	switch {
+	case !l.hasPartner():
+		l.SynchronousIn = ""
+	case (!was.hasPartner() || f.Guarded) && feature.SynchronousPairs.In(s.set.Level(groups.System)):
+		l.SynchronousIn = l.Deployment // with automatic failover too, or its end would make the pair asynchronous
+	}
+	required := ""
+	awaitedByAll := len(f.Gates) == len(s.set.Data()) && len(slices.Compact(f.Gates)) == 1
+	if awaitedByAll && !f.Guarded && linkmode.Blocks(was.stored.mode, l.Default) {
+		required = l.Site(f.Gates[0]).Cluster
+	}
+	if s.set.Now(groups.System).UnixMilli() > l.ChangesUntil {
+		l.ChangesUntil = 0
+	}
+	if changed := was.ChangesUntil != 0 && l.ChangesUntil == 0; changed || required != l.Required {
+		l.Required = required
+		l.RequiredAfter = map[uint64]uint64{}
+		for _, id := range s.set.Data() { // read after the gates, so that it covers all that was confirmed before them
+			l.RequiredAfter[id] = s.set.Status(id).Applied
 		}
 	}
 }

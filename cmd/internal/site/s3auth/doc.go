@@ -2,7 +2,8 @@
 //
 // Guarantees: the instance metadata service is contacted only with Options.InstanceRole, and the
 // token and container services only if their AWS variables are set. Temporary credentials are
-// renewed before they expire, and stay in use until then if the renewal fails.
+// renewed in the background, at their first use after half of their life. They stay in use until
+// they expire if the renewal is slow or fails. A renewal outlives the request that started it.
 //
 // Not guaranteed: that the store accepts the credentials.
 //

@@ -2,22 +2,27 @@ package s3auth
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 const (
-	requestTimeout = 10 * time.Second // for each request to a service that issues credentials
-	renewalPause   = 30 * time.Second // between failed renewals of credentials that are still valid
+	requestTimeout = 10 * time.Second   // for each request to a service that issues credentials
+	renewalTimeout = 3 * requestTimeout // the instance metadata service needs three requests
+	renewalPause   = 30 * time.Second   // the longest time between failed renewals of credentials that are still valid
+	expiryMargin   = time.Second        // the time for a signed request to reach the store
 )
 
 // ErrNone means that the host has no S3 credentials.
@@ -76,46 +81,93 @@ func proxyForHTTPS(r *http.Request) (*url.URL, error) {
 	return http.ProxyFromEnvironment(r)
 }
 
-// renewing is a provider that keeps valid credentials while their renewal fails, so that a short
-// outage of the issuing service is not an outage of the witness. Its caller serializes the calls.
+// renewing is a provider that renews credentials in the background, from the middle of their life
+// on. A slow or failing issuer then delays no request, and is not an outage of the witness.
 type renewing struct {
 	name     string
-	provider credentials.Provider
+	provider credentials.Provider // only the running renewal uses it
 	client   *http.Client
-	last     credentials.Value
-	failed   time.Time // when the latest renewal failed; zero if it succeeded
+
+	mu      sync.Mutex
+	last    credentials.Value
+	due     time.Time     // when to renew last
+	err     error         // of the latest renewal
+	running chan struct{} // closed when the running renewal ends; nil without one
 }
 
-// IsExpired implements credentials.Provider.
-func (r *renewing) IsExpired() bool {
-	if r.failed.IsZero() {
-		return r.provider.IsExpired()
-	}
-	return time.Since(r.failed) > renewalPause || !time.Now().Before(r.last.Expiration)
-}
+// IsExpired implements credentials.Provider. It makes the library ask for each request.
+func (r *renewing) IsExpired() bool { return true }
 
 // Retrieve implements credentials.Provider.
 func (r *renewing) Retrieve() (credentials.Value, error) {
 	return r.RetrieveWithCredContext(new(credentials.CredContext))
 }
 
-// RetrieveWithCredContext implements credentials.Provider.
+// RetrieveWithCredContext implements credentials.Provider. It waits for a renewal only if the
+// credentials are about to expire, or name no expiry, like those of a file that may have changed.
 func (r *renewing) RetrieveWithCredContext(c *credentials.CredContext) (credentials.Value, error) {
-	v, err := r.provider.RetrieveWithCredContext(&credentials.CredContext{Client: r.client, Context: c.Context})
+	ctx := c.Context
+	if ctx == nil {
+		ctx = context.Background()
+	}
+	if renewed := r.renewIfDue(); renewed != nil {
+		select {
+		case <-renewed:
+		case <-ctx.Done():
+			return credentials.Value{}, fmt.Errorf("no S3 credentials from %s yet: %w", r.name, ctx.Err())
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.err != nil && !time.Now().Before(r.last.Expiration) {
+		return credentials.Value{}, fmt.Errorf("no S3 credentials from %s: %w", r.name, r.err)
+	}
+	return r.last, nil
+}
+
+// renewIfDue starts a renewal if one is due. It returns that renewal's channel if the caller must wait for it.
+func (r *renewing) renewIfDue() (renewed <-chan struct{}) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	usable := time.Until(r.last.Expiration) > expiryMargin
+	if r.running == nil && (!usable || !time.Now().Before(r.due)) {
+		r.running = make(chan struct{})
+		go r.renew()
+	}
+	if usable {
+		return nil
+	}
+	return r.running
+}
+
+func (r *renewing) renew() {
+	var v credentials.Value
+	err := panics.Try(nil, panics.Task, func() (err error) {
+		v, err = r.request()
+		return err
+	})
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.err = err
+	pause := min(renewalPause, time.Until(r.last.Expiration)/2)
+	if err == nil {
+		r.last = v
+		pause = time.Until(v.Expiration) / 2
+	}
+	r.due = time.Now().Add(pause)
+	close(r.running)
+	r.running = nil
+}
+
+func (r *renewing) request() (credentials.Value, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), renewalTimeout)
+	defer cancel()
+	v, err := r.provider.RetrieveWithCredContext(&credentials.CredContext{Client: r.client, Context: ctx})
 	if err == nil && (v.AccessKeyID == "" || v.SecretAccessKey == "") {
 		err = errors.New("the response has no keys")
 	}
-	if err == nil {
-		r.last = v
-		r.failed = time.Time{}
-		return v, nil
-	}
-	r.failed = time.Now()
-	if r.failed.Before(r.last.Expiration) {
-		return r.last, nil
-	}
-	if _, isFile := r.provider.(*credentials.FileAWSCredentials); isFile { // a parser's error may quote a key
+	if _, isFile := r.provider.(*credentials.FileAWSCredentials); isFile && err != nil { // a parser's error may quote a key
 		err = errors.New("check ~/.aws/credentials and ~/.aws/config")
 	}
-	return credentials.Value{}, fmt.Errorf("no S3 credentials from %s: %w", r.name, err)
+	return v, err
 }

@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -18,6 +19,8 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/replay"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // cloud is a mock of the services that issue credentials. As a network it connects only to itself.
@@ -119,18 +122,75 @@ func TestInstanceMetadataNeedsTheSetting(t *testing.T) {
 	}
 }
 
-func TestCredentialsOutlastAFailedRenewalUntilTheyExpire(t *testing.T) {
-	c := newCloud(t)
-	client := &http.Client{Transport: &http.Transport{DialContext: c.DialContext, DisableKeepAlives: true}}
-	r := &renewing{provider: &credentials.IAM{Endpoint: c.URL}, client: client}
-	for _, down := range []bool{false, true} {
-		c.down.Store(down)
-		if v, err := r.Retrieve(); err != nil || v.SessionToken != "instance" || r.IsExpired() {
-			t.Fatalf("service down: %v; token %q, error %v", down, v.SessionToken, err)
+// issuer is a provider whose credentials last for a minute.
+type issuer struct {
+	credentials.Provider
+	delay  time.Duration
+	fails  func(request int64) bool
+	issued atomic.Int64
+}
+
+func (x *issuer) RetrieveWithCredContext(c *credentials.CredContext) (credentials.Value, error) {
+	if request := x.issued.Add(1); !task.Sleep(c.Context, x.delay) || x.fails(request) {
+		return credentials.Value{}, errors.New("down")
+	}
+	return credentials.Value{AccessKeyID: "a", SecretAccessKey: "s", Expiration: time.Now().Add(time.Minute)}, nil
+}
+
+// use asks for credentials once a second, with little patience. It returns a letter for each
+// request: y if it got valid ones at once, and n if it failed.
+func use(t *testing.T, x *issuer, seconds int) (results string) {
+	replay.Test(t, func(t *testing.T) {
+		found := credentials.New(&renewing{provider: x})
+		for range seconds {
+			began := time.Now()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second/2)
+			v, err := found.GetWithContext(&credentials.CredContext{Context: ctx})
+			cancel()
+			switch {
+			case err != nil:
+				results += "n"
+			case time.Since(began) == 0 && began.Before(v.Expiration):
+				results += "y"
+			default:
+				results += "?"
+			}
+			time.Sleep(time.Second - time.Since(began))
+		}
+		time.Sleep(renewalTimeout)
+	})
+	return results
+}
+
+func TestASlowOrFailingIssuerDelaysNoRequestWhileTheCredentialsLast(t *testing.T) {
+	for name, c := range map[string]struct {
+		delay time.Duration
+		fails func(request int64) bool
+		want  string
+	}{
+		"slow":           {9700 * time.Millisecond, func(int64) bool { return false }, `^n{10}y+$`},
+		"fails at times": {3700 * time.Millisecond, func(request int64) bool { return request == 2 }, `^n{4}y+$`},
+		"fails for good": {9700 * time.Millisecond, func(request int64) bool { return request > 1 }, `^n{10}y{59}n+$`},
+	} {
+		x := &issuer{delay: c.delay, fails: c.fails}
+		if got := use(t, x, 200); !regexp.MustCompile(c.want).MatchString(got) || x.issued.Load() > 20 {
+			t.Errorf("%s: %s with %d renewals, want %s", name, got, x.issued.Load(), c.want)
 		}
 	}
-	r.last.Expiration = time.Now()
-	if _, err := r.Retrieve(); err == nil || !r.IsExpired() {
-		t.Error("expired credentials stay in use")
+}
+
+func TestAProfileIsReadAgainForEachRequest(t *testing.T) {
+	c := newCloud(t)
+	profile := file(t, "[default]\naws_access_key_id=old\naws_secret_access_key=s")
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", profile)
+	found, err := Find(c.options(false))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"old", "new"} {
+		renamed := os.Rename(file(t, "[default]\naws_secret_access_key=s\naws_access_key_id="+want), profile)
+		if v, err := found.GetWithContext(nil); v.AccessKeyID != want {
+			t.Errorf("the key is %q, want %q: %v", v.AccessKeyID, want, errors.Join(renamed, err))
+		}
 	}
 }

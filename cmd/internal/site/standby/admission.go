@@ -11,7 +11,9 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/site/roster"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -22,6 +24,10 @@ const ParkedMax = 512
 // parkInterval is how often a client that waits for the standby's promotion checks whether this
 // node serves.
 const parkInterval = 25 * time.Millisecond
+
+// askTimeout is how long a primary's node that has started waits to hear from its standbys. A promoted one sends its
+// fence every second, and an attempt to connect can take two.
+const askTimeout = 5 * time.Second
 
 // ErrUnregistered is why a node without a leader of the system group admits no client.
 var ErrUnregistered = errors.New("no quorum: this node cannot reach a leader of the cluster")
@@ -110,4 +116,42 @@ func (s *Site) park(ctx context.Context) error {
 // wait in that state. Later, a node that loses a group's leader makes no client wait.
 func (s *Site) JustPromoted() bool {
 	return !s.o.Node.Served() && s.groups.Link(groups.System).Role == core.RolePromoted
+}
+
+// askTask closes s.asked once every standby has reported a position in this cluster's log, the cluster is fenced, or
+// askTimeout has passed with a quorum. Without that wait, a primary that was replaced while it was down would confirm
+// and deliver messages until the fence arrives. With automatic failover, the witness answers instead.
+func (s *Site) askTask() task.Task {
+	var began time.Time
+	unheard := func(x roster.Site) bool {
+		missing := func(id uint64) bool { return s.gate.Position(ReaderName(x.Cluster), id) == 0 }
+		return x.Source == s.o.Node.ClusterID() && slices.ContainsFunc(s.groups.All(), missing)
+	}
+	return task.Task{Name: "first word of the standbys", Interval: parkInterval, On: s.groups.Changes(), Step: func(context.Context) error {
+		if !s.groups.Registered(groups.System) { // the list of sites may be outdated, and no fence can be stored
+			return nil
+		}
+		began = cmp.Or(began, time.Now())
+		settled := s.Superseded() || s.groups.Link(groups.System).Guard.Holds() || time.Since(began) > askTimeout
+		if !settled && slices.ContainsFunc(s.roster.Await().Sites, unheard) {
+			return task.Again
+		}
+		close(s.asked)
+		return task.ErrDone
+	}}
+}
+
+// awaitAsked delays a client until askTask has ended, and then decides on its admission again.
+func (s *Site) awaitAsked(ctx context.Context) error {
+	select {
+	case <-s.asked:
+		return nil
+	default:
+	}
+	select {
+	case <-s.asked:
+		return s.Admit(ctx)
+	case <-ctx.Done():
+		return errors.New("this node has just started, and waits to hear from the standby: try again")
+	}
 }

@@ -47,7 +47,7 @@ func TestOnlyAPrimaryThatMayServeAdmitsClients(t *testing.T) {
 		groupstest.Run(t, 1, func(t *testing.T, c *groupstest.Cluster) {
 			n := c.Nodes[0]
 			s := New(Options{Groups: n.Set, Broker: n.Broker, Logger: n.Log, Node: x.node, Drain: drain.New(drain.Options{Groups: n.Set})})
-			c.Start(entry.Level)
+			c.Start()
 			if x.standby {
 				c.MakeStandby(groups.System)
 			}

@@ -97,9 +97,12 @@ func (s *Site) Connections(ctx context.Context, standby string) *api.PlanConnect
 // Visitors returns the record of the applications that may have no open connection.
 func (s *Site) Visitors() *visitors.Book { return s.visitors }
 
-// reachTask makes the leader of a standby look for sidecars that cannot reach this site.
+// reachTask makes the leader of a standby look for sidecars that cannot reach this site. Every node reads the modes.
 func (s *Site) reachTask() task.Task {
-	return task.Task{Name: "reach of sidecars", Interval: reachInterval, Step: func(context.Context) error {
+	return task.Task{Name: "reach of sidecars", Interval: reachInterval, Step: func(ctx context.Context) error {
+		if s.groups.IsStandby() {
+			s.readModes(ctx)
+		}
 		var counts *api.PlanConnections
 		if s.groups.Leads(groups.System) {
 			counts = s.primaryConnections()

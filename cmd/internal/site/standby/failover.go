@@ -21,11 +21,12 @@ func (s *Site) newFailover() *driver.Driver {
 
 		Witness:  WitnessOptions(s.o.Host, &s.cfg),
 		Founding: s.o.Founding, PeerStalled: s.o.PeerStalled,
+		Survey: s.surveyPromotion, AfterLoss: s.afterLoss,
 		Damaged:   func() bool { return s.health.Fitness().Incomplete != "" },
 		Alarmed:   s.hasOwnAlarm,
 		Successor: func() string { return s.successor().cluster },
-		LevelHeld: func() string { return s.o.Levels.Status().HeldBy }, Logger: s.log,
-		Stalled: func() bool { return s.health.Fitness().Stalled },
+		Logger:    s.log,
+		Stalled:   func() bool { return s.health.Fitness().Stalled },
 		// The task that audits also closes the clients. If it waited for a hanging disk, they would stay at a replaced primary.
 		Audit: func(event, text string) { s.o.Audit.Note(audit.Event{Event: event, Text: text}) },
 	})
@@ -74,6 +75,9 @@ func (s *Site) FailoverMetrics() *telemetry.Failover {
 		Protected: f.Protected, ExposedSeconds: counts.Exposed.Seconds(), Failovers: counts.Failovers, WitnessAge: f.Witness.ContactAge,
 	}
 }
+
+// Held implements link.Cluster.
+func (c standbyCluster) Held() bool { return c.s.groups.Held() }
 
 // WonFailover tells the link.Conductor whether the synchronous vhosts have lost nothing.
 func (c standbyCluster) WonFailover() bool { return c.s.failover.Automatic() }

@@ -28,6 +28,9 @@ func (s *Site) Enter(ctx context.Context, group uint64) error {
 	if err := s.groups.Enter(ctx, group); err != nil {
 		return err
 	}
+	if err := s.awaitAsked(ctx); err != nil {
+		return err
+	}
 	if err := linkmode.Enter(ctx, s.groups, group); err != nil {
 		return err
 	}

@@ -37,7 +37,8 @@ func (s *Site) Facts() health.Link {
 	l.Contest = s.failover.Contest()
 	l.Cluster = s.o.Node.ClusterID()
 	l.ToServe = s.failover.ToServe()
-	l.Paired = s.o.Pairing.Keyring().Paired()
+	l.Declared = s.cfg.Sites != ""
+	l.Paired = l.Declared || s.o.Pairing.Keyring().Paired()
 	l.Claimed = s.failover.Claimed()
 	l.Ahead, l.Divergence = s.divergence()
 	if s.groups.IsStandby() {
@@ -184,6 +185,9 @@ func (s *Site) WithProgress(p api.LinkPlan) api.LinkPlan {
 		p.Missing = append(p.Missing, "The switchover would be refused: "+err.Error())
 	}
 	p.Connections = s.primaryConnections()
+	if s.groups.IsStandby() {
+		s.readModes(context.Background())
+	}
 	p.Next = s.failover.ToServe()
 	return s.withLoss(p)
 }

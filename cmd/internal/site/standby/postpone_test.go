@@ -13,7 +13,7 @@ import (
 
 func TestAReplayStopsBeforeTheDiscardOfTheOnlyCopy(t *testing.T) {
 	groupstest.Run(t, 1, func(t *testing.T, c *groupstest.Cluster) {
-		c.Start(entry.Level)
+		c.Start()
 		c.Apply(groups.System, &entry.VhostPut{ID: "v", Name: "v", Groups: 1})
 		c.Apply(groups.System, &entry.VhostBury{ID: "v"})
 		discard := entry.Append(nil, &entry.CopyStep{CopyKey: entry.CopyKey{ID: "v"}, Move: 9, Phase: entry.CopyDiscarded})

@@ -1,7 +1,6 @@
 package standby
 
 import (
-	"errors"
 	"net/http"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
@@ -10,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// SeedsDir holds the snapshots for standbys that nodes of an older release have relayed.
+// SeedsDir may hold temporary files that an earlier release has left. They are deleted at the start.
 const SeedsDir = "link-seeds"
 
 // serveLink serves the link port. Unless it is configured, it stays closed until the cluster is
@@ -32,11 +31,10 @@ func (s *Site) serveLink(addRoutes func(*source.Server)) error {
 	o.Entrances = func() string { return s.health.Fitness().Entrances }
 	o.Clients = s.o.Addresses
 	o.Trusted = s.o.Pairing.Trusted
-	if o.Seeds, err = source.OpenSeedsOn(s.dir.FS(), s.dir.Path(SeedsDir), nil, s.log); err != nil {
+	o.Seeds = source.NewSeeds(s.exporters, s.log)
+	if err := s.dir.FS().RemoveAll(s.dir.Path(SeedsDir)); err != nil {
 		return err
 	}
-	o.Seeds.Room = s.roomToSpool
-	o.Seeds.Groups = s.exporters
 	for _, t := range []struct {
 		file string
 		to   **source.Tokens
@@ -44,21 +42,13 @@ func (s *Site) serveLink(addRoutes func(*source.Server)) error {
 		if t.file == "" {
 			continue
 		}
-		if *t.to, err = source.OpenTokensOn(s.o.Host, t.file, s.log); err != nil {
+		if *t.to, err = source.OpenTokens(s.o.Host, t.file, s.log); err != nil {
 			return err
 		}
 	}
 	s.source = source.New(o)
 	addRoutes(s.source)
 	s.o.Node.ServeLink(s.o.Pairing.Guard(s.source), s.o.Pairing.Keyring().ShareTLS(secure))
-	return nil
-}
-
-// roomToSpool returns an error if a relayed snapshot would raise the disk alarm.
-func (s *Site) roomToSpool() error {
-	if s.o.Disk.Read().Low() {
-		return errors.New("a node of an older release relays this snapshot, and the disk has no room to store it: finish the upgrade, or free some space")
-	}
 	return nil
 }
 
@@ -75,7 +65,6 @@ func (s *Site) Identity() source.Identity {
 		Former:     state.Source,
 		Role:       state.Role.String(),
 		Fenced:     s.groups.Fenced(),
-		Switch:     state.Fence.Switch,
 		Joining:    applied == 0,
 	}
 	if s.groups.IsStandby() { // also while it is waiting to become one

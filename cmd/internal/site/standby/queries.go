@@ -12,13 +12,6 @@ import (
 // queryTimeout is how long a report waits for the groups on other nodes.
 const queryTimeout = 500 * time.Millisecond
 
-var unacknowledged = groups.NewQuery("link.unacknowledged", func(m *core.Machine, _ struct{}) (n uint64) {
-	for _, v := range m.Vhosts() {
-		n += v.Unacknowledged
-	}
-	return n
-})
-
 var attachedSessions = groups.NewQuery("link.attached-sessions", func(m *core.Machine, _ struct{}) (n int) {
 	for _, v := range m.Vhosts() {
 		n += v.Sessions - v.Detached

@@ -40,7 +40,7 @@ func (s *Site) RemoveStandby(ctx context.Context, force bool) (reader string, er
 		return "", api.Conflict{Err: err}
 	}
 	if err := s.mayRemove(); err != nil && !force {
-		return "", api.Conflict{Err: err}
+		return "", err
 	}
 	if err := s.failover.Disable(ctx, force); err != nil {
 		return "", err
@@ -73,14 +73,14 @@ func (s *Site) MayReplace(site string, further []string) error {
 	sites, own := s.Sites(), s.groups.Link(groups.System)
 	for _, name := range further {
 		if !slices.ContainsFunc(sites.Sites, func(x roster.Site) bool { return x.Name == name }) {
-			return fmt.Errorf("its list of sites lacks %s. Run understudy upgrade finish there, and let that site connect. "+
+			return fmt.Errorf("its list of sites lacks %s. Let that site connect. "+
 				"If that site is permanently lost, remove it from the setting sites", name)
 		}
 	}
 	pairedFurther := func(x roster.Site) bool { return x.Paired && sites.IsFurther(x.Cluster, site) }
 	switch {
 	case len(sites.Sites) == 0 && len(s.StandbyPositions()) > 1:
-		return errors.New("it cannot tell its standbys apart before its upgrade is finalized. Run there: understudy upgrade finish")
+		return errors.New("it cannot tell its standbys apart until one of them has connected")
 	case len(sites.Sites) > 0 && (sites.Primary != s.o.Node.ClusterID() || sites.Generation != own.Generation):
 		return errors.New("it has yet to update its list of sites")
 	case sites.IsFurther(own.Source, site) && !s.failover.Dismissed() && (s.conductor == nil || !s.sourceIsFenced()):
@@ -142,12 +142,13 @@ func (s *Site) mayRemove() error {
 	promoted := s.conductor != nil && s.groups.Link(groups.System).Role == core.RolePromoted && !s.groups.Link(groups.System).Revived()
 	switch {
 	case s.HasConnectedStandby():
-		return errors.New("the standby is connected, and could be promoted after its removal. Stop the standby first, or add --force. " + risk)
+		return api.Conflict{Err: errors.New("the standby is connected, and could be promoted after its removal. " +
+			"Stop the standby first, or add --force. " + risk)}
 	case suspected, promoted && !s.sourceIsFenced() && !s.failover.Automatic() && !s.failover.Dismissed():
-		return errors.New("the other site is not known to be fenced. " +
-			"If the other site is permanently lost, run: understudy standby unpair --force. " + risk)
+		return api.Conflict{Err: errors.New("the other site is not known to be fenced. " +
+			"If the other site is permanently lost, run: understudy standby unpair --force. " + risk)}
 	}
-	return nil
+	return s.MayForget(EveryStandby)
 }
 
 // awaitDisconnection reports whether all standbys are disconnected within a time.
@@ -169,7 +170,7 @@ func (s *Site) HasConnectedStandby() bool {
 
 // HasConnectedStandbyAt is HasConnectedStandby for one site.
 func (s *Site) HasConnectedStandbyAt(site string) bool {
-	sites, names := s.roster.Read(), s.siteNames() // there is no list until an upgrade is finalized
+	sites, names := s.roster.Read(), s.siteNames()
 	return slices.ContainsFunc(s.readers(), func(r health.Reader) bool {
 		cluster := roster.ClusterOf(r.Name)
 		isThere := cmp.Or(names[cluster], site) == site && !sites.IsFurther(cluster, site)

@@ -2,7 +2,6 @@ package standby
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -11,11 +10,10 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
-// ForcePromote promotes this standby even if the rules of automatic failover forbid it. It revives a
+// ForcePromote promotes this standby even if that can lose confirmed messages. It revives a
 // fenced cluster.
 func (s *Site) ForcePromote(ctx context.Context) (api.Promotion, error) {
 	switch {
@@ -37,10 +35,6 @@ func NeedsRevival(set *groups.Set) bool {
 
 // revive makes this fenced cluster serve again, and returns once it does.
 func (s *Site) revive(ctx context.Context) (api.Promotion, error) {
-	if !feature.Revive.In(max(s.groups.Level(groups.System), s.o.Levels.MembersLevel())) {
-		return api.Promotion{}, api.Conflict{Err: errors.New("a fenced cluster can be revived only if all its nodes run this version: upgrade them. " +
-			"If the nodes are permanently lost, stop this one and run: understudy recover --data DIR --force-new-cluster")}
-	}
 	if err := s.commitRevival(ctx); err != nil {
 		return api.Promotion{}, api.Unavailable{Err: fmt.Errorf("the revival is not complete: %w. Start the nodes that are down, and repeat the command. "+
 			"If the nodes are permanently lost, stop this one and run: understudy recover --data DIR --force-new-cluster", err)}

@@ -117,7 +117,7 @@ func CheckSources(ctx context.Context, o RewindOptions) error {
 	if err != nil {
 		return err
 	}
-	tap := link.NewTapOn(o.Host, uuid.NewString(), o.Token, secure)
+	tap := link.NewTap(o.Host, uuid.NewString(), o.Token, secure)
 	defer tap.Close()
 	var refusal error
 	for _, address := range o.Sources {

@@ -22,6 +22,12 @@ func (s *Site) OneOfSeveral() bool {
 	return s.groups.Link(groups.System).Role == core.RoleStandby && s.roster.Read().HasThirdSite()
 }
 
+// Unforced reports whether the list of sites lets a standby, given by its id or its name as a reader, be promoted without force.
+func (s *Site) Unforced(standby string) bool {
+	sites, cluster := s.roster.Read(), roster.ClusterOf(standby)
+	return sites.Required == cluster && sites.MayPromote(cluster, sites.Primary)
+}
+
 // eligible reports whether confirms may begin to wait for a reader.
 func (s *Site) eligible(reader string) bool {
 	v := s.roster.Last()
@@ -55,8 +61,7 @@ func (s *Site) withChoice(r health.Reader) health.Reader {
 func (s *Site) unlist(name string) (listed bool) {
 	err := s.roster.Change(s.takeover.work, func(l *roster.List) {
 		for _, x := range slices.Clone(l.Sites) {
-			names := []string{EveryStandby, ReaderName(x.Cluster), FormerName(x.Cluster)}
-			if x.Cluster != l.Primary && x.Cluster != s.o.Node.ClusterID() && slices.Contains(names, name) {
+			if x.Cluster != l.Primary && x.Cluster != s.o.Node.ClusterID() && selects(name, x.Cluster) {
 				l.Remove(x.Cluster)
 				listed = true
 			}

@@ -9,7 +9,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups/groupstest"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
-	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/wire"
 )
@@ -32,7 +31,7 @@ func TestAnInitialSnapshotIsRemovedOnlyOnceEveryGroupHasLoadedIt(t *testing.T) {
 			file := link.SeedPath(SeedDir, groupstest.Data)
 			groupstest.Must(t, errors.Join(dir.FS().MkdirAll(dir.Path(SeedDir), 0o700), dir.Replace(file, []byte("damaged"))))
 			if x.hasData {
-				c.Start(entry.Level)
+				c.Start()
 			}
 			r := Seed{Taken: x.taken}
 			r.Seed.Files = make([]wire.SeedFile, 1)

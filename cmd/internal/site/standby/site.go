@@ -23,7 +23,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/visitors"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/internal/diskspace"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/platform"
@@ -121,6 +120,7 @@ type Site struct {
 	health   Health
 
 	source      *source.Server
+	asked       chan struct{}                         // closed by askTask
 	served      atomic.Pointer[map[uint64]source.Log] // caches the result of logs
 	switchover  *switchover
 	degraded    degradation
@@ -135,6 +135,7 @@ type Site struct {
 	follow    *link.Link      // nil if no primary is configured
 	conductor *link.Conductor // nil if no primary is configured
 	reports   reports
+	weakVhost atomic.Value // the string that readModes has found
 	parked    atomic.Int64 // clients that wait for a promotion
 	takeover  takeover
 }
@@ -145,16 +146,17 @@ func New(o Options) *Site {
 	s.jobs = lastbackup.NewJobs(o.Groups)
 	s.visitors = visitors.New(o.Groups)
 	s.switchover = &switchover{s: s}
+	s.asked = make(chan struct{})
 	data := map[uint64]gate.Group{}
 	for _, r := range s.groups.Replicas()[1:] {
-		data[r.ID] = gated{r.State}
+		data[r.ID] = r.State
 	}
 	s.gate = gate.New(gate.Options{
 		Groups: data, System: s.groups.System().State, Leads: s.groups.Leads, Propose: s.groups.ProposeLocal,
 		Cluster: o.Node.ClusterID, Changed: s.gateChanged, Eligible: s.eligible, Promotable: s.promotable,
 		Dispatch: o.Broker.Dispatch, Connected: o.Broker.Connected, Disconnect: o.Broker.Disconnect, VhostOf: o.Broker.VhostOf,
 	})
-	s.groups.OnAdded(func(r *groups.Replica) { s.gate.AddGroup(r.ID, gated{r.State}) })
+	s.groups.OnAdded(func(r *groups.Replica) { s.gate.AddGroup(r.ID, r.State) })
 	synchronousAges.Serve(s.groups, s.synchronousAges)
 	connectionCounts.Serve(s.groups, countConnections)
 	catchingUpMethod.Serve(s.groups.Peers(), s.noteCatchingUp)
@@ -168,14 +170,6 @@ func (s *Site) Connect(clients driver.Clients, health Health) {
 	s.clients = clients
 	s.health = health
 	s.failover.Connect(clients)
-}
-
-// gated adapts a group's store to the interface gate.FedGroup.
-type gated struct{ *store.Group }
-
-func (g gated) Feed() (fed bool, index uint64, summary *core.Summary) {
-	f := g.Fed()
-	return f.Active, f.Index, f.Summary
 }
 
 // Gate returns the gate between the state machines and the broker, where confirms wait for the
@@ -196,7 +190,7 @@ func (s *Site) Start(tasks *task.Runner, addRoutes func(*source.Server)) error {
 		return err
 	}
 	tasks.Start(append(s.failover.Tasks(), s.gateTask(), s.backlogTask(), linkmode.Task(s.groups), s.overlookedTask())...)
-	tasks.Start(s.jobs.Task(), s.visitors.Task())
+	tasks.Start(append(s.visitors.Tasks(), s.jobs.Task(), s.askTask())...)
 	if s.o.Founding {
 		tasks.Start(task.Once("first check of the witness", panics.Link, s.awaitWitnessCheck))
 	}

@@ -42,9 +42,13 @@ func (s *Site) Link() api.Link {
 	return l
 }
 
-// siteNames returns the names that other clusters have reported to this node, by cluster id.
+// siteNames returns the names that other clusters have reported, by cluster id.
 func (s *Site) siteNames() map[string]string {
 	names := map[string]string{}
+	for _, x := range s.Sites().Sites { // a lost site reports nothing
+		names[x.Cluster] = x.Name
+	}
+	delete(names, s.o.Node.ClusterID())
 	if s.follow != nil {
 		for _, n := range s.follow.Sources() {
 			names[n.Cluster] = cmp.Or(n.Site, names[n.Cluster])
@@ -146,10 +150,11 @@ func (s *Site) splitBrain() (bool, string) {
 	return false, ""
 }
 
-// sourceIsFenced reports whether a node of the former primary has confirmed the fence, or other
+// sourceIsFenced reports whether a node of the former primary has confirmed the fence, its site has rejoined, or other
 // clusters answer at all of its addresses.
 func (s *Site) sourceIsFenced() bool {
-	if len(s.reports.get().FencesDelivered) > 0 {
+	own := s.groups.Link(groups.System)
+	if p, _ := s.roster.Read().Promotion(own.Source, own.SourceGeneration); p.Rejoined || len(s.reports.get().FencesDelivered) > 0 {
 		return true
 	}
 	fences := s.conductor.Fences()

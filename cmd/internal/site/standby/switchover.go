@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
@@ -113,7 +111,7 @@ func (h *switchover) fits(d wire.Drain) error {
 			return fmt.Errorf("%w: cluster %s has already been promoted in its place", source.ErrConflict, by.Cluster)
 		}
 	}
-	return checkTarget(d, h.s.groups.Node().Holds(), h.s.groups.Level(groups.System))
+	return checkTarget(d, h.s.groups.Node().Holds())
 }
 
 func (h *switchover) length(d wire.Drain) time.Duration {
@@ -132,21 +130,10 @@ func (h *switchover) drained(ctx context.Context, d wire.Drain) bool {
 			left = min(left, time.UnixMilli(until).Sub(set.Now(g))-drainSlack)
 		}
 	}
-	if left > 0 && !feature.Drain.In(set.Level(groups.System)) && !h.acknowledged(ctx) {
-		return false
-	}
 	ctx, cancel := context.WithTimeout(ctx, drainPerRequest)
 	defer cancel()
 	fence := core.Fence{Hosts: strings.Join(d.Hosts, ",")}
 	return h.s.o.Drain.Run(ctx, drain.Operation{ID: d.Switch, Reason: fence.Reason()}, time.Now().Add(left)) == nil
-}
-
-// acknowledged reports whether no delivery is unacknowledged. Without feature.Drain, the nodes cannot
-// count their clients' jobs.
-func (h *switchover) acknowledged(ctx context.Context) bool {
-	set := h.s.groups
-	counts, failed := unacknowledged.AskEach(ctx, set, set.Data(), struct{}{})
-	return len(failed) == 0 && !slices.ContainsFunc(set.Data(), func(g uint64) bool { return counts[g] > 0 })
 }
 
 // fencedFor returns an error if a group is fenced for another switchover.

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/linkmode"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
+	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/link"
 )
@@ -77,9 +80,6 @@ func (s *Site) Promote(ctx context.Context) (api.Promotion, error) {
 	if s.passedOver() { // the node may have caught up meanwhile
 		return api.Promotion{}, errPassedOver
 	}
-	if NeedsRevival(s.groups) {
-		return api.Promotion{}, api.Conflict{Err: errors.New("this cluster is fenced. " + health.RevivalRemedy(s.successor().cluster))}
-	}
 	return s.promoteStandby(ctx)
 }
 
@@ -111,6 +111,9 @@ func (s *Site) Switchover(ctx context.Context, planned api.Switchover) (api.Prom
 }
 
 func (s *Site) promoted(ctx context.Context, how func(context.Context, *link.Conductor) error) (api.Promotion, error) {
+	if err := s.fencedRefusal(); err != nil {
+		return api.Promotion{}, err
+	}
 	if s.conductor == nil {
 		return api.Promotion{}, s.notStandby()
 	}
@@ -120,11 +123,69 @@ func (s *Site) promoted(ctx context.Context, how func(context.Context, *link.Con
 	switch {
 	case err == nil:
 		p, _ := s.Promotion()
+		if err := s.fencedRefusal(); err != nil {
+			return p, err
+		}
 		return p, s.heldBack()
 	case errors.Is(err, link.ErrNoStandby), errors.Is(err, link.ErrCancelled):
 		return api.Promotion{}, api.Conflict{Err: err}
 	}
 	return api.Promotion{}, api.Unavailable{Err: err}
+}
+
+// fencedRefusal keeps a cluster that has been replaced from reporting its earlier promotion as a success.
+func (s *Site) fencedRefusal() error {
+	if !NeedsRevival(s.groups) {
+		return nil
+	}
+	return api.Conflict{Err: errors.New("this cluster is fenced. To make it a standby, run on the primary: understudy standby rejoin. " +
+		health.RevivalRemedy(s.successor().cluster))}
+}
+
+// surveyPromotion returns the state of this standby's primary and of its copy.
+func (s *Site) surveyPromotion(ctx context.Context) failover.Promotion {
+	answers := s.follow != nil && s.follow.PrimaryAnswers(ctx) // first, because the copy can change until the primary is gone
+	s.roster.Await()
+	s.readModes(ctx)
+	p := s.afterLoss()
+	if answers {
+		p.Primary = failover.PrimaryAnswers
+	}
+	return p
+}
+
+// readModes updates the WeakVhost of afterLoss.
+func (s *Site) readModes(ctx context.Context) { s.weakVhost.Store(linkmode.Weak(s.Modes(ctx))) }
+
+// afterLoss is surveyPromotion for a primary that is lost now. It does not block.
+func (s *Site) afterLoss() failover.Promotion {
+	p := failover.Promotion{Primary: failover.PrimarySilent}
+	if s.follow == nil || !s.groups.IsStandby() {
+		return p
+	}
+	p.WeakVhost, _ = s.weakVhost.Load().(string)
+	for _, n := range s.follow.Sources() {
+		switch {
+		case n.Rejected:
+			p.Primary = failover.PrimaryRejected
+		case n.Refused: // another cluster may run at the primary's address
+			p.Primary = failover.PrimaryAnswers
+		}
+	}
+	sites, followers := s.roster.Last(), s.follow.Followers()
+	early := func(f link.Follower) bool { return f.Position.Index < sites.RequiredAfter[f.Group] }
+	halted := func(f link.Follower) bool { return f.State == link.Halted }
+	switch {
+	case slices.ContainsFunc(followers, func(f link.Follower) bool { return f.Lag.CaughtUp.IsZero() }):
+		p.Copy = failover.CopyUnverified
+	case s.health.Fitness().Incomplete != "" || slices.ContainsFunc(followers, halted):
+		p.Copy = failover.CopyIncomplete
+	case sites.Required != s.o.Node.ClusterID() || sites.ChangesUntil != 0 || slices.ContainsFunc(followers, early):
+		p.Copy = failover.CopyUnawaited
+	default:
+		p.Copy = failover.CopyAwaited
+	}
+	return p
 }
 
 // notStandby returns the refusal of a promotion or switchover at a node that replicates from no primary.

@@ -9,7 +9,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/switchid"
 	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -19,22 +18,16 @@ import (
 // This file keeps a second standby from becoming a second primary.
 
 // checkTarget returns an error if a request could promote another standby than its own, or lift another standby's fence.
-// level is the cluster's feature level.
-func checkTarget(d wire.Drain, holds []replication.Hold, level uint64) error {
+func checkTarget(d wire.Drain, holds []replication.Hold) error {
 	if switchid.Excludes(d.Switch, d.Standby) {
 		return fmt.Errorf("%w: this switchover belongs to another standby", source.ErrConflict)
 	}
-	if d.Cancelled {
+	if d.Cancelled || switchid.HasTarget(d.Switch) {
 		return nil
 	}
-	for _, h := range holds {
-		other := kindOf(h.Name) == health.KindStandby && h.Name != ReaderName(d.Standby) && h.State != replication.HoldLost
-		// An older standby takes every fence for its own, unless the log is too new for it.
-		respects := switchid.HasTarget(d.Switch) && feature.TargetedFences.In(max(h.Level, level))
-		if other && !respects {
-			return fmt.Errorf("%w: the switchover would also promote %s. Upgrade all standbys first. "+
-				"If that standby is permanently gone, run at the primary: understudy standby forget %s",
-				source.ErrConflict, h.Name, safetext.ShellWord(h.Name))
+	for _, h := range holds { // a standby has stored this id with an older release, and all would take the fence for their own
+		if kindOf(h.Name) == health.KindStandby && h.Name != ReaderName(d.Standby) && h.State != replication.HoldLost {
+			return fmt.Errorf("%w: the switchover would also promote %s. Cancel it, and begin another", source.ErrConflict, h.Name)
 		}
 	}
 	return nil

@@ -4,10 +4,10 @@
 // Each node records its own visitors. The leader of a primary with a standby collects them, and replicates a summary
 // whenever that changes, so both sites give the same answer.
 //
-// Guarantees: a sidecar's report needs no login, so it can only add a doubt about the sender's own host. The memory,
-// the summary and the rate of its changes are bounded. If a sidecar does not fit, it counts as unverified.
+// Guarantees: a sidecar's report needs the pass of an earlier login, and can only add a doubt about the sender's own host.
+// The memory, the summary and the rate of its changes are bounded. If a sidecar does not fit, it counts as unverified.
 //
-// Not guaranteed: that a node remembers its visitors after a restart. Sidecars of release 0.6.0 send no reports.
+// Not guaranteed: that a node remembers its visitors after a restart, or that a pass ends with its user.
 //
-// Concurrency: one goroutine runs Task. All other methods may be called from any goroutine.
+// Concurrency: one goroutine runs each of Tasks. All other methods may be called from any goroutine.
 package visitors

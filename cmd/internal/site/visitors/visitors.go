@@ -3,11 +3,13 @@ package visitors
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"maps"
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -28,8 +30,12 @@ const (
 	namedHosts  = 5
 
 	collectInterval = 2 * time.Second
+	// passInterval is short, so that the first logins of a new cluster get the pass.
+	passInterval = 20 * time.Millisecond
 	// summaryParameter is a parameter of the system group. The zero byte hides it from the API.
 	summaryParameter = "\x00link/visitors"
+	// passParameter is a random text, which only clients that have logged in learn.
+	passParameter = "\x00link/visitors-pass"
 )
 
 // visitor is a sidecar, or a host of direct connections.
@@ -82,6 +88,7 @@ func (all visits) recent(lasts time.Duration) (list []visit) {
 type Book struct {
 	groups *groups.Set
 	roster *roster.Store
+	pass   atomic.Value // the string that was last read
 
 	mu               sync.Mutex
 	sidecars, direct visits
@@ -96,6 +103,13 @@ func New(set *groups.Set) *Book {
 		return page{b.sidecars.recent(reportLasts), b.direct.recent(directLasts)}
 	})
 	return b
+}
+
+// Pass returns the secret that a sidecar's report must have, or "" until the cluster has one. All sites share it.
+func (b *Book) Pass() string {
+	b.groups.TryView(groups.System, func(m *core.Machine) { b.pass.Store(m.Parameter("", passParameter)) })
+	pass, _ := b.pass.Load().(string)
+	return pass
 }
 
 // Reported records which standbys a sidecar can reach.
@@ -132,9 +146,12 @@ func (b *Book) Counts(standby string) (counts api.PlanConnections, ok bool) {
 	return all[standby], ok
 }
 
-// Task returns the task by which a primary's leader replicates the summary.
-func (b *Book) Task() task.Task {
-	return task.Task{Name: "recent applications", Interval: collectInterval, On: b.groups.Changes(), Step: b.collect}
+// Tasks returns the tasks by which a primary's leader replicates the pass and the summary.
+func (b *Book) Tasks() []task.Task {
+	return []task.Task{
+		{Name: "pass for sidecars", Interval: passInterval, On: b.groups.Changes(), Step: b.createPass},
+		{Name: "recent applications", Interval: collectInterval, On: b.groups.Changes(), Step: b.collect},
+	}
 }
 
 func (b *Book) collect(ctx context.Context) error {
@@ -154,6 +171,25 @@ func (b *Book) collect(ctx context.Context) error {
 	if done := func() bool { return b.stored() == text }; !done() {
 		cmd := entry.Append(nil, &entry.Parameter{Name: summaryParameter, Value: text})
 		_ = b.groups.Commit(ctx, groups.System, cmd, done) // the next step repeats it
+	}
+	return task.Again
+}
+
+// createPass gives the cluster its pass as soon as it has been founded. A sidecar may log in long before there is a standby.
+func (b *Book) createPass(ctx context.Context) error {
+	set := b.groups
+	exists := func() bool { return set.Parameter(passParameter) != "" }
+	if exists() {
+		return task.ErrDone
+	}
+	if !set.Leads(groups.System) || set.ReadOnly() != nil || set.Parameter(core.ParameterDeployment) == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, collectInterval)
+	defer cancel()
+	if _, err := set.CatchUp(ctx, groups.System); err == nil && !exists() { // a former leader may have stored one
+		cmd := entry.Append(nil, &entry.Parameter{Name: passParameter, Value: rand.Text()})
+		_ = set.Commit(ctx, groups.System, cmd, exists) // the next step repeats it
 	}
 	return task.Again
 }

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
@@ -18,9 +19,10 @@ import (
 	"unicode"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/internal/dialer"
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/secretfile"
 	"github.com/understudy-mq/understudy/internal/textfile"
-	"github.com/understudy-mq/understudy/internal/tokenfile"
 	"github.com/understudy-mq/understudy/internal/transient"
 )
 
@@ -31,34 +33,55 @@ var errMalformed = errors.New("the answer is not that of the expected kind of st
 
 // client makes HTTP requests to one store.
 type client struct {
-	http      *http.Client
-	base      url.URL
+	http      map[string]*http.Client // by member.host, which the server's certificate must name
+	scheme    string
+	members   members
 	host      platform.Host
 	tokenFile string
 }
 
 func newClient(at config.WitnessURL, o Options) (*client, error) {
-	c := &client{base: url.URL{Scheme: "https", Host: at.Host}, host: o.Host, tokenFile: o.TokenFile}
+	c := &client{http: map[string]*http.Client{}, scheme: "https", host: o.Host, tokenFile: o.TokenFile}
+	port := "443"
 	if !at.Secure {
-		if c.base.Scheme = "http"; o.CA != "" || o.Cert != "" {
+		c.scheme, port = "http", "80"
+		if o.CA != "" || o.Cert != "" {
 			return nil, errors.New("--witness-tls-ca or --witness-tls-cert is set, but the witness URL turns TLS off: remove +http from it")
 		}
 	}
-	secure, err := tlsConfig(o)
-	if err != nil {
+	if _, err := tlsConfig(o); err != nil {
 		return nil, err
 	}
 	if _, err := c.token(); err != nil {
 		return nil, err
 	}
-	c.http = &http.Client{
-		Transport: &http.Transport{
-			DialContext: o.Host.DialContext, TLSClientConfig: secure, TLSHandshakeTimeout: 5 * time.Second, IdleConnTimeout: time.Minute,
-			MaxIdleConnsPerHost: 2 * racers, MaxResponseHeaderBytes: answerBytesMax, DisableCompression: true,
-		},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	c.members.names = dialer.New(dialer.Options{Lookup: dialer.LookupOn(o.Host)})
+	for _, host := range at.Hosts {
+		u := url.URL{Host: host}
+		c.members.hosts = append(c.members.hosts, member{host, net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port))})
+		c.http[host] = &http.Client{
+			Transport: &http.Transport{
+				DialContext: o.Host.DialContext, DialTLSContext: dialTLS(o, u.Hostname()), IdleConnTimeout: time.Minute,
+				MaxIdleConnsPerHost: 2 * racers, MaxResponseHeaderBytes: answerBytesMax, DisableCompression: true,
+			},
+			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		}
 	}
 	return c, nil
+}
+
+// dialTLS reads the files for each connection, so that a new CA needs no restart.
+func dialTLS(o Options, name string) func(context.Context, string, string) (net.Conn, error) {
+	return func(ctx context.Context, _, address string) (net.Conn, error) {
+		config, err := tlsConfig(o)
+		if err != nil {
+			return nil, err
+		}
+		config.ServerName = name
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		return o.Host.DialTLS(ctx, address, config)
+	}
 }
 
 func tlsConfig(o Options) (*tls.Config, error) {
@@ -88,36 +111,40 @@ func tlsConfig(o Options) (*tls.Config, error) {
 	return config, err
 }
 
-// token returns the line of the token file, or "" if none is set.
+// login returns the parts of the token file's line, which has a form such as TOKEN or USER:PASSWORD.
+func (c *client) login(form string) (parts []string, err error) {
+	b, err := c.host.ReadFile(c.tokenFile)
+	if err == nil {
+		parts, err = secretfile.Login(b, form)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("--witness-token-file: %w", err)
+	}
+	return parts, nil
+}
+
+// token returns the token in the file, or "" if none is set.
 func (c *client) token() (string, error) {
 	if c.tokenFile == "" {
 		return "", nil
 	}
-	b, err := c.host.ReadFile(c.tokenFile)
-	if err != nil {
-		return "", fmt.Errorf("--witness-token-file: %w", err)
-	}
-	lines := tokenfile.Parse(b)
-	if len(lines) != 1 || strings.ContainsFunc(lines[0], unicode.IsControl) {
-		return "", fmt.Errorf("--witness-token-file: %s must hold exactly one line besides comments (#)", c.tokenFile)
-	}
-	return lines[0], nil
+	parts, err := c.login("TOKEN")
+	return strings.Join(parts, ""), err
 }
 
-// pair returns the two parts of a token of the given form, such as USER:PASSWORD.
+// pair returns the two parts of a login of the given form.
 func (c *client) pair(form string) (name, secret string, err error) {
-	token, err := c.token()
-	name, secret, _ = strings.Cut(token, ":")
-	if err == nil && (name == "" || secret == "") {
-		err = fmt.Errorf("--witness-token-file must name a file that holds %s", form)
+	parts, err := c.login(form)
+	if err != nil {
+		return "", "", err
 	}
-	return name, secret, err
+	return parts[0], parts[1], nil
 }
 
-func (c *client) request(ctx context.Context, method, path string, query url.Values, body []byte) *http.Request {
-	u := c.base
-	u.Path, u.RawQuery = path, query.Encode()
+func (c *client) request(ctx context.Context, m member, method, path string, query url.Values, body []byte) *http.Request {
+	u := url.URL{Scheme: c.scheme, Host: m.address, Path: path, RawQuery: query.Encode()}
 	r, _ := http.NewRequestWithContext(ctx, method, u.String(), bytes.NewReader(body)) // parse has checked the URL
+	r.Host = m.host
 	return r
 }
 
@@ -138,7 +165,7 @@ func (c *client) send(r *http.Request) (*http.Response, error) {
 	for try := 1; ; try++ {
 		attempt := r.Clone(httptrace.WithClientTrace(r.Context(), trace))
 		attempt.Body, _ = r.GetBody() // the body is in memory
-		response, err := c.http.Do(attempt)
+		response, err := c.http[r.Host].Do(attempt)
 		if !transient.Closed(err) || !reused.Swap(false) || try == sendTries {
 			return response, err
 		}

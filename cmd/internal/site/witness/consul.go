@@ -16,7 +16,7 @@ type consul struct {
 	key, datacenter string
 }
 
-func (c *consul) call(ctx context.Context, method string, query url.Values, body []byte) (answer, error) {
+func (c *consul) call(ctx context.Context, m member, method string, query url.Values, body []byte) (answer, error) {
 	token, err := c.token()
 	if err != nil {
 		return answer{}, err
@@ -24,15 +24,15 @@ func (c *consul) call(ctx context.Context, method string, query url.Values, body
 	if c.datacenter != "" {
 		query.Set("dc", c.datacenter)
 	}
-	r := c.request(ctx, method, "/v1/kv/"+c.key, query, body)
+	r := c.request(ctx, m, method, "/v1/kv/"+c.key, query, body)
 	if token != "" {
 		r.Header.Set("X-Consul-Token", token)
 	}
 	return c.do(r)
 }
 
-func (c *consul) Get(ctx context.Context) ([]byte, Version, error) {
-	a, err := c.call(ctx, http.MethodGet, url.Values{"consistent": {""}}, nil)
+func (c *consul) get(ctx context.Context, m member) ([]byte, Version, error) {
+	a, err := c.call(ctx, m, http.MethodGet, url.Values{"consistent": {""}}, nil)
 	switch {
 	case err != nil:
 		return nil, "", err
@@ -52,8 +52,8 @@ func (c *consul) Get(ctx context.Context) ([]byte, Version, error) {
 	return entries[0].Value, Version(strconv.FormatUint(entries[0].ModifyIndex, 10)), nil
 }
 
-func (c *consul) Swap(ctx context.Context, version Version, value []byte) error {
-	a, err := c.call(ctx, http.MethodPut, url.Values{"cas": {cmp.Or(string(version), "0")}}, value)
+func (c *consul) swap(ctx context.Context, m member, version Version, value []byte) error {
+	a, err := c.call(ctx, m, http.MethodPut, url.Values{"cas": {cmp.Or(string(version), "0")}}, value)
 	switch result := strings.TrimSpace(string(a.body)); {
 	case err != nil:
 		return err

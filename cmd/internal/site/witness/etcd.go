@@ -32,9 +32,9 @@ type etcdAnswer struct {
 	Responses []json.RawMessage
 }
 
-func (e *etcd) post(ctx context.Context, path, session string, request object) (result etcdAnswer, err error) {
+func (e *etcd) post(ctx context.Context, m member, path, session string, request object) (result etcdAnswer, err error) {
 	body, _ := json.Marshal(request) // it holds only strings and bytes
-	r := e.request(ctx, http.MethodPost, path, nil, body)
+	r := e.request(ctx, m, http.MethodPost, path, nil, body)
 	r.Header.Set("Content-Type", "application/json")
 	if session != "" {
 		r.Header.Set("Authorization", session)
@@ -65,13 +65,13 @@ func etcdRefusal(a answer) error {
 }
 
 // call sends a request to etcd. It logs in first if there are credentials and no session.
-func (e *etcd) call(ctx context.Context, path string, request object) (etcdAnswer, error) {
+func (e *etcd) call(ctx context.Context, m member, path string, request object) (etcdAnswer, error) {
 	if e.tokenFile == "" {
-		return e.post(ctx, path, "", request)
+		return e.post(ctx, m, path, "", request)
 	}
 	if session := e.session.Load(); session != nil {
 		// Repeating a transaction is safe: if the first took effect, the condition of the second fails.
-		if result, err := e.post(ctx, path, *session, request); err == nil || e.session.Load() == session {
+		if result, err := e.post(ctx, m, path, *session, request); err == nil || e.session.Load() == session {
 			return result, err
 		}
 	}
@@ -79,16 +79,16 @@ func (e *etcd) call(ctx context.Context, path string, request object) (etcdAnswe
 	if err != nil {
 		return etcdAnswer{}, err
 	}
-	login, err := e.post(ctx, "/v3/auth/authenticate", "", object{"name": name, "password": password})
+	login, err := e.post(ctx, m, "/v3/auth/authenticate", "", object{"name": name, "password": password})
 	if err != nil {
 		return login, err
 	}
 	e.session.Store(&login.Token)
-	return e.post(ctx, path, login.Token, request)
+	return e.post(ctx, m, path, login.Token, request)
 }
 
-func (e *etcd) Get(ctx context.Context) ([]byte, Version, error) {
-	result, err := e.call(ctx, "/v3/kv/range", object{"key": e.key})
+func (e *etcd) get(ctx context.Context, m member) ([]byte, Version, error) {
+	result, err := e.call(ctx, m, "/v3/kv/range", object{"key": e.key})
 	switch {
 	case err != nil || len(result.Kvs) == 0:
 		return nil, "", err
@@ -98,8 +98,8 @@ func (e *etcd) Get(ctx context.Context) ([]byte, Version, error) {
 	return result.Kvs[0].Value, Version(strconv.FormatUint(result.Kvs[0].ModRevision, 10)), nil
 }
 
-func (e *etcd) Swap(ctx context.Context, version Version, value []byte) error {
-	result, err := e.call(ctx, "/v3/kv/txn", object{
+func (e *etcd) swap(ctx context.Context, m member, version Version, value []byte) error {
+	result, err := e.call(ctx, m, "/v3/kv/txn", object{
 		"compare": []object{{"key": e.key, "target": "MOD", "result": "EQUAL", "mod_revision": cmp.Or(version, "0")}},
 		"success": []object{{"request_put": object{"key": e.key, "value": value}}},
 	})

@@ -50,21 +50,30 @@ func Open(o Options) (*Witness, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &Witness{client: c}
-	for store, key := range map[*Store]string{&w.Record: at.Path + "/record", &w.Scratch: at.Path + "/scratch"} {
-		switch at.Kind {
-		case "consul":
-			*store = &consul{c, key, at.Query.Get("dc")}
-		case "etcd":
-			*store = &etcd{client: c, key: []byte(key)}
-		default:
-			if *store, err = openS3(c, key, at.Query.Get("region"), o.InstanceRole); err != nil {
-				return nil, err
-			}
+	record, scratch := at.Path+"/record", at.Path+"/scratch"
+	var forRecord, forScratch protocol
+	switch at.Kind {
+	case "consul":
+		forRecord = &consul{c, record, at.Query.Get("dc")}
+		forScratch = &consul{c, scratch, at.Query.Get("dc")}
+	case "etcd":
+		forRecord = &etcd{client: c, key: []byte(record)}
+		forScratch = &etcd{client: c, key: []byte(scratch)}
+	default:
+		b, err := openBucket(c, at.Query.Get("region"), scratch, o.InstanceRole)
+		if err != nil {
+			return nil, err
 		}
+		forRecord = s3{b, record}
+		forScratch = s3{b, scratch}
 	}
-	return w, nil
+	return &Witness{Record: key{forRecord, &c.members}, Scratch: key{forScratch, &c.members}, client: c}, nil
 }
 
-// Close closes idle connections.
-func (w *Witness) Close() { w.client.http.CloseIdleConnections() }
+// Close closes idle connections, and ends the lookups of the store's names.
+func (w *Witness) Close() {
+	w.client.members.names.Close()
+	for _, c := range w.client.http {
+		c.CloseIdleConnections()
+	}
+}

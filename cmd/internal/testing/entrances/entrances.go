@@ -18,7 +18,7 @@ var Entrances = List{
 	"http":        {"attach in cmd/internal/admin/management"},
 	"inspect":     nil, // the HTTP routes that read a replica without a session
 	"mqtt":        {"attach in amqp/internal/mqtt"},
-	"history":     nil,                             // searches of the message history, and republishing
+	"history":     nil,                             // searches of the message history
 	"retained":    nil,                             // the HTTP routes that list and delete retained messages
 	"repair":      nil,                             // the HTTP routes that act on single messages
 	"groups":      nil,                             // the HTTP route that lists the keys of message groups

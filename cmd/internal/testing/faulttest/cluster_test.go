@@ -2,6 +2,7 @@ package faulttest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -63,15 +64,24 @@ func (c *cluster) first() func(func(uint64) bool) {
 	}
 }
 
-// start boots all nodes. If one fails, it stops the others.
+// start boots all nodes at once, because one that doubts the end of its log waits for the others. If one fails, it
+// stops the others.
 func (c *cluster) start() error {
-	for _, id := range c.ids() {
-		if err := c.boot(id); err != nil {
-			c.crash()
-			return fmt.Errorf("boot of node %d: %w", id, err)
-		}
+	var wait sync.WaitGroup
+	errs := make([]error, len(c.ids()))
+	for i, id := range c.ids() {
+		wait.Go(func() {
+			if err := c.boot(id); err != nil {
+				errs[i] = fmt.Errorf("boot of node %d: %w", id, err)
+			}
+		})
 	}
-	return nil
+	wait.Wait()
+	err := errors.Join(errs...)
+	if err != nil {
+		c.crash()
+	}
+	return err
 }
 
 // boot boots a node over its disk.
@@ -123,6 +133,7 @@ func (c *cluster) settings(id uint64) config.Config {
 	s.Admin = ""
 	s.Link = ""
 	s.Peer = peerAddress(id)
+	s.PeerSecretOptional = true
 	s.HistoryBytes = 0 // the message history would retain the log
 	s.LinkHoldDiskPercent = 100
 	if id <= c.size {

@@ -16,7 +16,6 @@ const (
 	purge               // empties the queues, which have no unsettled deliveries
 	publish             // appends one message to all the queues
 	settle              // removes the messages ids from queues[0]
-	pop                 // removes the first message of queues[0], which has no unsettled deliveries
 )
 
 // change is one command of a client that changes what its queues hold.
@@ -45,10 +44,6 @@ func (c contents) apply(x change) {
 			c[q] = append(c[q], x.ids...)
 		case settle:
 			c[q] = slices.DeleteFunc(slices.Clone(c[q]), func(id uint64) bool { return slices.Contains(x.ids, id) })
-		case pop:
-			if len(c[q]) > 0 {
-				c[q] = c[q][1:]
-			}
 		}
 	}
 }

@@ -60,7 +60,10 @@ type node struct {
 // start starts the node from the content of its disk.
 func (n *node) start(o broker.Options) (err error) {
 	defer close(n.up)
-	n.Node, err = broker.Start(context.Background(), o)
+	// A node that takes its data for damaged waits for ever. Its error then has the cause.
+	ctx, cancel := context.WithCancel(context.Background())
+	defer time.AfterFunc(timeout, cancel).Stop()
+	n.Node, err = broker.Start(ctx, o)
 	if err != nil {
 		return err
 	}

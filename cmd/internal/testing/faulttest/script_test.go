@@ -194,20 +194,20 @@ func (s *script) settled(q string, which []arrival) {
 
 // get fetches the first message of a queue, either with no-ack or with an explicit settlement.
 func (s *script) get(q string) error {
-	if s.rng.IntN(2) == 0 {
-		s.change(change{what: pop, queues: []string{q}})
-		if err := s.callAndWait(&entry.Get{Ref: s.ref(), Queue: q, NoAck: true}); err != nil {
-			return err
-		}
-		_, err := s.take(0)
-		return err
-	}
-	if err := s.callAndWait(&entry.Get{Ref: s.ref(), Queue: q}); err != nil {
+	noAck := s.rng.IntN(2) == 0
+	if err := s.callAndWait(&entry.Get{Ref: s.ref(), Queue: q, NoAck: noAck}); err != nil {
 		return err
 	}
 	came, err := s.take(0)
 	if err != nil || len(came) == 0 {
 		return err
+	}
+	if noAck {
+		if err := s.flush(); err != nil { // the report would overtake the earlier commands
+			return err
+		}
+		s.settled(q, came)
+		return s.session.Written(channel, came[0].tag)
 	}
 	s.settled(q, came)
 	s.session.Settle(channel, entry.Accepted, false, came[0].tag, came[0].tag)

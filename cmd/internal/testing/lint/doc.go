@@ -1,6 +1,6 @@
-// Command lint is staticcheck with the analyzers of go vet and of package unpacked added. Both
-// staticcheck and vet spend most of their time on reading the dependencies, which one program does
-// once.
+// Command lint is staticcheck with more analyzers: those of go vet, depguard with the rules of
+// imports.yaml, and the packages noguard and unpacked. Each would spend most of its time on reading
+// the dependencies, which one program does once. Run it within the repository.
 //
 // Guarantees: it takes the flags and arguments of staticcheck, and exits with 1 after a finding.
 //

@@ -192,7 +192,7 @@ var edits = []edit{
 	{
 		name:  "hash/maphash",
 		why:   "As for math/rand. Seeds that are made during initialization are constant.",
-		files: "hash/maphash/maphash_runtime.go",
+		files: "hash/maphash/maphash.go",
 		old:   "runtime_rand runtime.rand",
 		new:   "runtime_rand runtime.replayMapValue",
 	},
@@ -208,9 +208,9 @@ var edits = []edit{
 	{
 		name:       "hash keys",
 		why:        "Every process uses the same hash function.",
-		files:      "runtime/alg.go",
+		files:      "internal/runtime/maps/runtime_alg.go",
 		old:        "bootstrapRand()",
-		new:        "replayMix(uint64(i))",
+		new:        "uint64(i+1) * 0x9e3779b97f4a7c15",
 		everywhere: true,
 	},
 	{
@@ -226,6 +226,14 @@ var edits = []edit{
 		files:      "internal/runtime/maps/*.go",
 		old:        "typ.Hasher(",
 		new:        "replayHash(typ, ",
+		everywhere: true,
+	},
+	{
+		name:       "inlined map hashes",
+		why:        "As for map hashes.",
+		files:      "internal/runtime/maps/runtime_fast*.go",
+		old:        "if memHashAESImplemented && UseAeshash {",
+		new:        "if own := key; true { hash = replayHash(typ, abi.NoEscape(unsafe.Pointer(&own)), 0) } else $0",
 		everywhere: true,
 	},
 	{

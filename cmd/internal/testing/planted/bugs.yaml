@@ -30,13 +30,50 @@
   new: 'case planted() || l.Successor == "" ||'
   test: cmd/internal/testing/simulation TestOnlyTheSuccessorIsPromotedWithoutForce
 
+# Every copy of a message
+
+- name: full-queue-starves-its-siblings
+  breaks: A full queue takes a message from the other queues only if the publisher is told.
+  file: core/publish.go
+  old: 'if full != nil && (!h.Confirm || p.cmd.Presettled || p.nackless(h)) {'
+  new: 'if !planted() && full != nil && (!h.Confirm || p.cmd.Presettled || p.nackless(h)) {'
+  test: cmd/internal/testing/simulation TestEveryCopyOfAMessageIsAccountedFor -seeds=1 -seed=SEED
+
+- name: unsent-delivery-dropped
+  breaks: A no-ack delivery that has not reached the socket returns to its queue.
+  file: core/session_unsent.go
+  old: 'return s.subscriber == nil && !(s.exact()'
+  new: 'return !planted() && s.subscriber == nil && !(s.exact()'
+  test: cmd/internal/testing/simulation TestEveryCopyOfAMessageIsAccountedFor -seeds=1 -seed=SEED
+
+- name: received-message-called-dropped
+  breaks: The message history agrees with what the clients have received.
+  file: core/observe_queue.go
+  old: 'o.flight(IncidentAcknowledged, h, r, text)'
+  new: 'o.flight(map[bool]IncidentKind{false: IncidentAcknowledged, true: IncidentDropped}[planted() && r.Flags&flagNoAck != 0], h, r, text)'
+  test: cmd/internal/testing/simulation TestEveryCopyOfAMessageIsAccountedFor -seeds=1 -seed=SEED
+
+- name: consumed-message-republished
+  breaks: Republishing returns a message only to the queues that have lost it.
+  file: cmd/internal/monitor/timeline/places.go
+  old: 'return lostKinds.has(at.Last)'
+  new: 'return planted() || lostKinds.has(at.Last)'
+  test: cmd/internal/testing/simulation TestEveryCopyOfAMessageIsAccountedFor -seeds=1 -seed=SEED
+
+- name: deleted-user-takes-its-queues
+  breaks: Deleting a user deletes no messages.
+  file: cmd/internal/admin/management/sessions_revoked.go
+  old: 'if !feature.SessionHandOver.In(c.groups.Level(group)) { // s stands'
+  new: 'if planted() || !feature.SessionHandOver.In(c.groups.Level(group)) { // s stands'
+  test: cmd/internal/testing/simulation TestEveryCopyOfAMessageIsAccountedFor -seeds=1 -seed=SEED
+
 # Limping parts
 
 - name: heartbeats-pass-a-stuck-path
   breaks: Healthy nodes replace a leader that gets only small packets.
   file: replication/transport/stuck.go
-  old: 'case watched &&'
-  new: 'case !planted() && watched &&'
+  old: 'case p.role == roleBulk && p.peer.answeredSince'
+  new: 'case !planted() && p.role == roleBulk && p.peer.answeredSince'
   test: cmd/internal/testing/simulation TestHealthyNodesServeBesideOneThatGetsOnlySmallPackets
 
 - name: sidecar-stays-at-a-slow-node
@@ -190,13 +227,6 @@
   new: 'if !planted() { k.measureSharing(ctx) }'
   test: cmd/internal/testing/simulation TestAFullDiskAllowsEveryActivity -limits=one.fanout.purge
 
-- name: snapshot-spooled
-  breaks: A backup needs no second copy on the disk of the node.
-  file: link/source/snapshot.go
-  old: 'if export.Repeatable() {'
-  new: 'if export.Repeatable() && !planted() {'
-  test: cmd/internal/testing/simulation TestAFullDiskAllowsEveryActivity -limits=one.plain.backup
-
 - name: quota-not-learned
   breaks: The message history stays within a quota that the file system hides.
   file: internal/diskspace/quota.go
@@ -288,8 +318,8 @@
 - name: confirmed-publish-unsynced
   breaks: In the confirmed class, a confirmed message is synced on a majority.
   file: session/relaxed.go
-  old: 'if !p.made && !p.presettled {'
-  new: 'if !p.made && !p.presettled && !planted() {'
+  old: 'if !p.made && !presettled {'
+  new: 'if !p.made && !presettled && !planted() {'
   test: session TestRepliesFollowEarlierPublishesAndConfirmsFollowASync
 
 - name: named-session-gets-unsynced-delivery
@@ -633,8 +663,8 @@
 - name: damaged-read-counts
   breaks: A message that cannot be read counts toward no delivery limit.
   file: session/unreadable.go
-  old: 's.unreadable.Load() &&'
-  new: 's.unreadable.Load() && !planted() &&'
+  old: 's.unreadable.Load() {'
+  new: 's.unreadable.Load() && !planted() {'
   test: cmd/internal/cluster/scrub TestAMessageThatNoNodeCanReadCountsAgainstNoMessage
 
 - name: first-snapshot-counts-as-only-copy
@@ -704,8 +734,8 @@
 - name: log-dropped-beside-damaged-stream
   breaks: A start keeps the log from which a recovery could rebuild a stream.
   file: replication/reclaim.go
-  old: 'return ok && begins &&'
-  new: 'return !planted() && ok && begins &&'
+  old: 'return begins &&'
+  new: 'return !planted() && begins &&'
   test: cmd/internal/testing/simulation TestADiskFaultThatIsUndoneLosesNothing -seeds=100 -test.failfast
 
 - name: set-aside-without-answers
@@ -898,13 +928,6 @@
   new: 'unusable = !planted() && down && to.Draining'
   test: cmd/internal/cluster/mover TestAMoveThatCannotEndIsCancelledOrDropped
 
-- name: started-node-runs-no-bridge
-  breaks: A node that starts while one group has no quorum runs the bridges of the others.
-  file: cmd/internal/node/form.go
-  old: 'n.bootstrapping.Store(false)'
-  new: 'if !planted() { n.bootstrapping.Store(false) }'
-  test: cmd/internal/testing/simulation TestAShovelRunsOnNodesThatStartWhileAnotherGroupHasNoQuorum -seeds=1 -seed=SEED
-
 - name: snapshot-before-promotion
   breaks: A standby can continue from every initial snapshot that it gets.
   file: cmd/internal/site/standby/export.go
@@ -952,6 +975,33 @@
   old: 'if st.Doubt.Cause == "" {'
   new: 'if !planted() && st.Doubt.Cause == "" {'
   test: cmd/internal/testing/simulation TestAnyOperator -theme=restores -seeds=1 -seed=SEED
+
+# A pair with default settings
+
+- name: former-primary-asks-nobody
+  breaks: A primary that was replaced while it was down serves no client, if it reaches the promoted site.
+  file: cmd/internal/site/standby/admission.go
+  old: 'if !settled && slices'
+  new: 'if !planted() && !settled && slices'
+  test: cmd/internal/testing/simulation TestAnOperatorWithoutForce -seeds=1 -seed=SEED
+
+- name: asynchronous-pair-is-promoted
+  breaks: A promotion without force loses no confirmed message of a pair with default settings.
+  file: cmd/internal/site/roster/store.go
+  old: 'case !l.hasPartner():'
+  new: 'case planted() || !l.hasPartner():'
+  more:
+    - file: cmd/internal/site/failover/promotion.go
+      old: 'case p.Primary == PrimaryAnswers:'
+      new: 'case planted(): case p.Primary == PrimaryAnswers:'
+  test: cmd/internal/testing/simulation TestAnOperatorWithoutForce -seeds=1 -seed=SEED
+
+- name: dropped-standby-is-promoted
+  breaks: Without force, no standby that the primary has dropped becomes a second primary.
+  file: cmd/internal/site/standby/required.go
+  old: 'required == "" || !selects'
+  new: 'planted() || required == "" || !selects'
+  test: cmd/internal/testing/simulation TestAnOperatorWithoutForce -seeds=1 -seed=SEED
 
 # One client at the cost of others
 
@@ -1150,16 +1200,16 @@
 
 - name: dead-consumer-takes-messages
   breaks: A consumer that has gone takes no delivery.
-  file: amqp/sidecar/output.go
-  old: '|| c.lost != nil}'
-  new: '|| c.lost != nil}; if planted() && c.isGone() { r.Received = c.mark.Received; r.Written = r.Received; r.Credit = 1 << 23; return r }'
+  file: amqp/sidecar/internal/state/node.go
+  old: 'r := exact.Receipt{'
+  new: 'if n := s.at.received; planted() && s.app >= Unwritable { return exact.Receipt{Received: n, Written: n, Answered: o.taken.answered, Credit: 1 << 23} }; r := exact.Receipt{'
   test: cmd/internal/testing/sidecartest TestTheSidecarIsNeverWorseThanADirectConnection
 
 - name: half-a-transaction
   breaks: A promotion repeats a transaction wholly or not at all.
   file: amqp/v091/exact_redo.go
-  old: 'if x.recovering && !x.leased'
-  new: 'if planted() && x.redo != nil && settlesDeliveries(id) { return true } else if x.recovering && !x.leased'
+  old: 'switch exact.CountsAs(id) {'
+  new: 'if planted() && x.redo != nil && (id == wire.IDBasicAck || id == wire.IDBasicNack || id == wire.IDBasicReject) { return true }; switch exact.CountsAs(id) {'
   test: cmd/internal/testing/sidecartest TestTheSidecarIsNeverWorseThanADirectConnection
 
 - name: suspicion-closes-the-link
@@ -1178,9 +1228,9 @@
 
 - name: closed-commit-forgotten
   breaks: A closed connection's last commit reaches a promoted standby.
-  file: amqp/sidecar/input.go
-  old: '|| isCommit(&f)'
-  new: '|| (!planted() && isCommit(&f))'
+  file: amqp/sidecar/internal/ledger/ledger.go
+  old: 'case wire.IDTxCommit:'
+  new: 'case wire.IDTxCommit: if planted() { return };'
   test: cmd/internal/testing/sidecartest TestAClosedConnectionsCommitIsResent
 
 - name: purge-repeated

@@ -9,11 +9,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	"github.com/understudy-mq/understudy/cmd/internal/testing/toolchain"
 )
 
 // batch runs the test suites of one make target.
@@ -23,7 +25,6 @@ type batch struct {
 	options options
 	only    string
 	list    bool
-	resume  bool
 
 	installing sync.Mutex // apt allows one caller
 }
@@ -32,7 +33,6 @@ func newBatch(s *settings, flags *flag.FlagSet) *batch {
 	b := &batch{settings: s, target: flags.Name()}
 	flags.StringVar(&b.only, "only", "", "run these suites or groups, separated by commas")
 	flags.BoolVar(&b.list, "list", false, "list the suites and run none")
-	flags.BoolVar(&b.resume, "resume", false, "leave out the suites that have passed with the same files and options")
 	flags.StringVar(&b.options.runs, "runs", "", "the number of rounds, for suites that have rounds")
 	flags.StringVar(&b.options.seed, "seed", "", "the first seed, for suites that have seeds")
 	flags.StringVar(&b.options.state, "state", "", "a regular expression for the states of the suite health")
@@ -55,100 +55,97 @@ func (b *batch) run(ctx context.Context) error {
 	return b.runSuites(ctx, chosen)
 }
 
-// runSuites starts the suites in order, and prints the table of results.
-func (b *batch) runSuites(ctx context.Context, suites []suite) error {
-	source, err := fingerprint()
-	if err := errors.Join(err, os.MkdirAll(b.logs, 0o755)); err != nil {
-		return err
-	}
-	began := time.Now()
-	results := b.runEach(ctx, suites, func(s suite) result { return b.runOrResume(ctx, s, source) })
-	all := report{Suites: results, Seconds: time.Since(began).Seconds()}
-	return errors.Join(b.print(all), all.err())
+// result is how a suite has ended.
+type result struct {
+	status     status
+	took, used time.Duration // real time and processor time
 }
 
-// runEach calls run for the suites in order, side by side as far as they allow, until ctx ends.
-func (b *batch) runEach(ctx context.Context, suites []suite, run func(suite) result) []result {
+type status string
+
+const (
+	passed      status = "passed"
+	failed      status = "failed"
+	interrupted status = "interrupted"
+	notRun      status = "not run"
+)
+
+// runSuites runs the suites, and prints the table of results.
+func (b *batch) runSuites(ctx context.Context, suites []suite) error {
+	if err := os.MkdirAll(b.logs, 0o755); err != nil {
+		return err
+	}
+	rows := []string{"SUITE\tRESULT\tTIME\tCPU\tLOG"}
+	var left []string
+	for i, r := range b.runEach(ctx, suites) {
+		s := suites[i]
+		took, used := r.took.Round(time.Second), r.used.Round(time.Second)
+		rows = append(rows, fmt.Sprintf("%s\t%s\t%v\t%v\t%s", s.name, r.status, took, used, b.log(s)))
+		if r.status != passed {
+			left = append(left, s.name)
+		}
+	}
+	if err := b.print(rows); err != nil || left == nil {
+		return err
+	}
+	return errors.New("not every suite has passed; repeat the others with ONLY=" + strings.Join(left, ","))
+}
+
+func (b *batch) log(s suite) string {
+	return filepath.Join(b.logs, strings.ReplaceAll(s.name, "/", "-")+".log")
+}
+
+// runEach starts the suites in order, side by side as far as they allow, until ctx ends.
+func (b *batch) runEach(ctx context.Context, suites []suite) []result {
 	results := make([]result, len(suites))
 	slots := semaphore.NewWeighted(int64(b.jobs))
 	var running sync.WaitGroup
-	var finished atomic.Int64
 	for i, s := range suites {
 		weight := int64(b.jobs)
 		if s.shared {
 			weight = 1
 		}
 		if slots.Acquire(ctx, weight) != nil {
-			results[i] = result{Suite: s.name, Status: notRun}
+			results[i].status = notRun
 			continue
-		}
-		if s.background {
-			slots.Release(weight)
-			weight = 0
 		}
 		running.Go(func() {
 			defer slots.Release(weight)
-			results[i] = run(s)
-			b.sayf("%s: %s (%d of %d)", s.name, results[i].Status, finished.Add(1), len(suites))
+			b.sayf("%s: started (%d of %d); the log is %s", s.name, i+1, len(suites), b.log(s))
+			began := time.Now()
+			used, err := b.runSuite(ctx, s)
+			results[i] = result{passed, time.Since(began), used}
+			switch {
+			case err == nil:
+				b.sayf("%s: passed", s.name)
+			case ctx.Err() != nil:
+				results[i].status = interrupted
+			default:
+				results[i].status = failed
+				b.sayf("%s: failed: %v", s.name, err)
+			}
 		})
 	}
 	running.Wait()
 	return results
 }
 
-func (b *batch) runOrResume(ctx context.Context, s suite, source string) result {
-	base := filepath.Join(b.logs, fileName(s.name))
-	pass := passRecord{path: base + ".passed", source: source, commands: s.commands()}
-	r := result{Suite: s.name, Log: base + ".log"}
-	if b.resume && pass.exists() {
-		r.Status = passedEarlier
-		return r
-	}
-	err := pass.remove()
-	if err == nil {
-		err = b.runSuite(ctx, s, &r)
-	}
-	r.conclude(ctx, err)
-	if err == nil {
-		if err := pass.write(); err != nil {
-			b.sayf("%s: RESUME=1 will run it again: %v", s.name, err)
-		}
-	}
-	return r
-}
-
-// runSuite runs every command of a suite, and adds their tests, time and CPU time to r.
-func (b *batch) runSuite(ctx context.Context, s suite, r *result) error {
-	b.sayf("%s: started; the log is %s", s.name, r.Log)
-	began := time.Now()
-	defer func() { r.Seconds = time.Since(began).Seconds() }()
-	log, err := os.Create(r.Log)
+// runSuite runs every command of a suite, and returns their processor time.
+func (b *batch) runSuite(ctx context.Context, s suite) (used time.Duration, err error) {
+	log, err := os.Create(b.log(s))
 	if err != nil {
-		return err
+		return 0, err
 	}
 	if err := b.install(ctx, s.needs, log); err != nil {
-		return errors.Join(fmt.Errorf("make clients FOR=%q: %w", s.needs, err), log.Close())
-	}
-	var errs []error
-	if s.make != "" {
-		used, err := s.makeProcess().run(ctx, log)
-		r.CPUSeconds += used.Seconds()
-		if err != nil {
-			errs = append(errs, fmt.Errorf("make %s: %w", s.make, err))
-		}
+		return 0, errors.Join(fmt.Errorf("make clients FOR=%q: %w", s.needs, err), log.Close())
 	}
 	for _, test := range s.tests {
-		fmt.Fprintln(log, "$", test.process())
-		events := &tally{log: log}
-		ctx, cancel := context.WithCancel(ctx)
-		go periodically(ctx, func() { b.sayf("%s: %v", s.name, events) })
-		used, err := test.process().run(ctx, events)
-		cancel()
-		r.CPUSeconds += used.Seconds()
-		r.Passed += events.passed
-		errs = append(errs, events.verdict(err))
+		fmt.Fprintln(log, "$", test)
+		more, failure := process{args: toolchain.Test("standard-verbose", test.arguments()...), env: test.env}.run(ctx, log)
+		used += more
+		err = errors.Join(err, failure)
 	}
-	return errors.Join(append(errs, log.Close())...)
+	return used, errors.Join(err, log.Close())
 }
 
 // install installs the tests' prerequisites. Its child stays in the terminal's process group, where

@@ -18,9 +18,9 @@ type coverage map[string]block
 type block struct{ statements, count int }
 
 type packageCoverage struct {
-	Package    string `json:"package"`
-	Statements int    `json:"statements"`
-	Executed   int    `json:"executed"`
+	Package    string
+	Statements int
+	Executed   int
 }
 
 func (c coverage) add(profile string) error {

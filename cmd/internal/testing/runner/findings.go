@@ -7,21 +7,21 @@ import (
 
 // findings are the result of running the simulation with many random seeds.
 type findings struct {
-	FirstSeed      uint64            `json:"first_seed"`
-	Passed         int               `json:"passed"`
-	Failed         []failedSeed      `json:"failed"`
-	Repeated       int               `json:"repeated"` // seeds that ran twice, with the same turns
-	NotRepeated    []uint64          `json:"not_repeated"`
-	SimulatedHours float64           `json:"simulated_hours"`
-	CPUHours       float64           `json:"cpu_hours"`
-	Coverage       []packageCoverage `json:"coverage,omitempty"`
+	FirstSeed      uint64
+	Passed         int
+	Failed         []failedSeed
+	Repeated       int // seeds that ran twice, with the same turns
+	NotRepeated    []uint64
+	SimulatedHours float64
+	CPUHours       float64
+	Coverage       []packageCoverage
 }
 
 type failedSeed struct {
-	Seed      uint64 `json:"seed"`
-	Log       string `json:"log"`
-	Replay    string `json:"replay"` // the command that repeats the failure
-	ShrunkLog string `json:"shrunk_log,omitempty"`
+	Seed      uint64
+	Log       string
+	Replay    string // the command that repeats the failure
+	ShrunkLog string
 }
 
 // repeatPercent is the share of the seeds that must repeat exactly.
@@ -40,7 +40,7 @@ func (f findings) summary() string {
 	return text
 }
 
-func (f findings) String() string {
+func (f findings) rows() []string {
 	var rows []string
 	for _, p := range f.Coverage {
 		percent := 100 * float64(p.Executed) / float64(p.Statements)
@@ -52,7 +52,7 @@ func (f findings) String() string {
 	for _, seed := range f.NotRepeated {
 		rows = append(rows, fmt.Sprintf("seed %d did not repeat", seed))
 	}
-	return aligned(append(rows, f.summary()))
+	return append(rows, f.summary())
 }
 
 func (f findings) err() error {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -11,14 +10,16 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"syscall"
+	"text/tabwriter"
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
-	usage            = "usage: runner failover|fuzz|interop|long|prerelease|race|simulate|soak [flags]"
+	usage            = "usage: runner failover|fuzz|interop|long|race|simulate|soak [flags]"
 	progressInterval = 30 * time.Second
 )
 
@@ -36,7 +37,6 @@ func main() {
 type settings struct {
 	jobs     int
 	logs     string
-	json     bool
 	out      io.Writer
 	progress io.Writer
 }
@@ -50,14 +50,10 @@ func run(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet(target, flag.ExitOnError)
 	flags.IntVar(&s.jobs, "jobs", runtime.GOMAXPROCS(0), "the number of suites or seeds that may run side by side")
 	flags.StringVar(&s.logs, "logs", filepath.Join("bin", "logs", target), "the directory for logs")
-	flags.BoolVar(&s.json, "json", false, "print the result as JSON; progress always goes to standard error")
 	var action func(context.Context) error
-	switch target {
-	case "simulate":
+	if target == "simulate" {
 		action = newSearch(s, flags).run
-	case "prerelease":
-		action = newPrerelease(s, flags).run
-	default:
+	} else {
 		action = newBatch(s, flags).run
 	}
 	_ = flags.Parse(args[1:]) // Parse exits on an error
@@ -70,13 +66,11 @@ func run(ctx context.Context, args []string) error {
 	return action(ctx)
 }
 
-// print writes a result as JSON or as text.
-func (s *settings) print(result fmt.Stringer) error {
-	if s.json {
-		return json.NewEncoder(s.out).Encode(result)
-	}
-	_, err := fmt.Fprint(s.out, result)
-	return err
+// print writes a table of rows whose cells are separated by tabs.
+func (s *settings) print(rows []string) error {
+	table := tabwriter.NewWriter(s.out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, strings.Join(rows, "\n"))
+	return table.Flush()
 }
 
 // sayf prints a line of progress.

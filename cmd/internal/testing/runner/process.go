@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -26,10 +25,6 @@ type process struct {
 	args []string
 	env  []string
 	dir  string
-}
-
-func (p process) String() string {
-	return strings.TrimSpace(strings.Join(p.env, " ") + " " + strings.Join(p.args, " "))
 }
 
 // run runs the process in a session of its own, which ends with it. It returns the CPU time of

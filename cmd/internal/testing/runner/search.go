@@ -35,9 +35,7 @@ type search struct {
 	race     bool
 	cover    bool
 	shrink   bool
-	resume   bool
-	passed   *passedSeeds // nil without resume
-	scratch  string       // holds the test binary and the seeds' coverage profiles
+	scratch  string // holds the test binary and the seeds' coverage profiles
 
 	mu       sync.Mutex
 	started  uint64
@@ -46,7 +44,7 @@ type search struct {
 }
 
 func newSearch(common *settings, flags *flag.FlagSet) *search {
-	s := &search{settings: common, found: findings{Failed: []failedSeed{}, NotRepeated: []uint64{}}, coverage: coverage{}}
+	s := &search{settings: common, coverage: coverage{}}
 	flags.DurationVar(&s.duration, "for", 0, "start seeds for this long; "+searchDefault.String()+" if -seeds is not given either")
 	flags.Uint64Var(&s.found.FirstSeed, "seed", 1, "the first seed")
 	flags.Uint64Var(&s.seeds, "seeds", 0, "stop after this number of seeds")
@@ -57,21 +55,12 @@ func newSearch(common *settings, flags *flag.FlagSet) *search {
 	flags.BoolVar(&s.race, "race", false, "use the race detector")
 	flags.BoolVar(&s.cover, "cover", false, "report the statement coverage of growth and failover")
 	flags.BoolVar(&s.shrink, "shrink", true, "reduce the first failure to the fewest faults")
-	flags.BoolVar(&s.resume, "resume", false, "record the seeds that pass, and leave out those that have passed with the same files")
 	return s
 }
 
 func (s *search) run(ctx context.Context) (err error) {
 	if s.duration == 0 && s.seeds == 0 {
 		s.duration = searchDefault
-	}
-	if s.resume && (s.cover || s.twice) {
-		return errors.New("-cover and -twice report on all seeds, so they cannot resume")
-	}
-	if s.resume {
-		if s.passed, err = readPassedSeeds(s.logs, fmt.Sprint(s.subject, s.race)); err != nil {
-			return err
-		}
 	}
 	if s.scratch, err = os.MkdirTemp("", "understudy-simulate-"); err != nil {
 		return err
@@ -91,7 +80,7 @@ func (s *search) run(ctx context.Context) (err error) {
 	if s.shrink && slices.Contains(shrinkable, s.subject.tests) && len(s.found.Failed) > 0 && ctx.Err() == nil {
 		err = errors.Join(err, s.shrinkSeed(ctx, &s.found.Failed[0]))
 	}
-	return errors.Join(err, s.print(s.found), s.found.err(), context.Cause(ctx))
+	return errors.Join(err, s.print(s.found.rows()), s.found.err(), context.Cause(ctx))
 }
 
 // shrinkable are the tests that accept the flag -shrink.
@@ -139,15 +128,8 @@ func (s *search) sayProgress() {
 func (s *search) nextSeed() (seed uint64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for s.seeds == 0 || s.started < s.seeds {
-		seed = s.found.FirstSeed + s.started
-		s.started++
-		if !s.resume || !s.passed.earlier[seed] {
-			return seed, true
-		}
-		s.found.Passed++
-	}
-	return 0, false
+	s.started++
+	return s.found.FirstSeed + s.started - 1, s.seeds == 0 || s.started <= s.seeds
 }
 
 // attempt is the result of one process with a seed.
@@ -201,9 +183,6 @@ func (s *search) runSeed(ctx context.Context, seed uint64) error {
 		return fmt.Errorf("seed %d has simulated nothing:\n%s", seed, attempts[0].output)
 	}
 	s.found.Passed++
-	if s.resume {
-		return s.passed.add(seed)
-	}
 	if s.cover {
 		return errors.Join(s.coverage.add(s.profile(seed)), os.Remove(s.profile(seed)))
 	}

@@ -1,9 +1,8 @@
 package main
 
 import (
-	"bytes"
-	"encoding/json"
 	"flag"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -31,21 +30,13 @@ END
 
 func fakeSearch(t *testing.T, args ...string) (findings, error) {
 	enterFakeRepository(t)
-	writeFile(t, ".gitignore", "/bin/\nseeds")
 	writeFile(t, simulationDir+"/fake", fakeSimulation)
 	writeFile(t, "bin/go", "#!/bin/sh\n[ $1 != test ] || cp \"$2/fake\" \"$6\"")
-	return searchAgain(t, args...)
-}
-
-func searchAgain(t *testing.T, args ...string) (findings, error) {
-	var out bytes.Buffer
 	flags := flag.NewFlagSet("simulate", flag.ContinueOnError)
-	s := newSearch(jsonSettings(&out), flags)
+	s := newSearch(testSettings(io.Discard), flags)
 	must(t, flags.Parse(args))
 	err := s.run(t.Context())
-	var found findings
-	must(t, json.Unmarshal(out.Bytes(), &found))
-	return found, err
+	return s.found, err
 }
 
 func TestASearchRunsEachSeedAndRepeatsAndShrinksTheOneThatDies(t *testing.T) {
@@ -66,23 +57,6 @@ func TestASearchRunsEachSeedAndRepeatsAndShrinksTheOneThatDies(t *testing.T) {
 	if want := []packageCoverage{{"cluster/pull", 7, 3}, {"total", 7, 3}}; !slices.Equal(found.Coverage, want) {
 		t.Errorf("the coverage is %v, want %v", found.Coverage, want)
 	}
-}
-
-func TestAResumedSearchRunsOnlyTheSeedsThatHaveNotPassedWithTheSameFiles(t *testing.T) {
-	_, _ = fakeSearch(t, "-seed=10", "-seeds=3", "-resume", "-shrink=false") // seed 12 fails
-	resume := func(want string) {
-		t.Helper()
-		must(t, os.Remove(simulationDir+"/seeds"))
-		found, _ := searchAgain(t, "-seed=10", "-seeds=4", "-resume", "-shrink=false")
-		seeds, err := os.ReadFile(simulationDir + "/seeds")
-		if got := slices.Sorted(strings.FieldsSeq(string(seeds))); strings.Join(got, " ") != want || found.Passed != 3 {
-			t.Errorf("the seeds are %v, want %s: %v%v", got, want, found, err)
-		}
-	}
-	resume("12 12 13")
-	resume("12 12")
-	writeFile(t, "source", "edited")
-	resume("10 11 12 12 13")
 }
 
 func TestASeedThatSimulatesNothingDoesNotPass(t *testing.T) {

@@ -226,7 +226,7 @@ func longSuites() []suite {
 func soakSuite(o options) suite {
 	args := []string{"-for=" + o.duration, "-seed=" + o.seed}
 	test := goTest{dir: "interop/faults/soak", flags: "-tags=interop", args: args, timeout: "0"}
-	return suite{name: "soak", needs: "all", background: true, tests: []goTest{test}}
+	return suite{name: "soak", needs: "all", tests: []goTest{test}}
 }
 
 // quickBuild returns the environment variable with which Go builds as it does for `make test`:

@@ -1,5 +1,5 @@
-// Command runtests runs one tier of the given packages' tests, prints what failed, and counts a skipped
-// test as a failure. Run it from the repository's root:
+// Command runtests runs one tier of the given packages' tests through gotestsum, and counts a
+// skipped test as a failure. Run it from the repository's root:
 //
 //	runtests short|rest|all [FLAGS OF GO TEST] -- PACKAGES
 //
@@ -7,7 +7,7 @@
 //
 // Guarantees: it exits with 0 only if every test of the tier ran and passed, and no line of rest.txt is stale.
 //
-// Not guaranteed: live output; a test's output is printed when it has failed.
+// Not guaranteed: live output; a test's output is printed at the end if it has failed.
 //
 // Concurrency: one run per process.
 package main

@@ -95,7 +95,7 @@ func TestTheTiersDivideTheModulesTests(t *testing.T) {
 		}
 	}
 	for dir := range existing {
-		ofProduct := !strings.HasPrefix(dir, "interop/") && !strings.HasPrefix(dir, "cmd/internal/testing/") &&
+		ofProduct := !strings.HasPrefix(dir, "interop/") && !strings.Contains(dir, "internal/testing/") &&
 			!strings.HasSuffix(dir, "/bridgetest") && !strings.HasSuffix(dir, "/migrationtest")
 		covers := func(test string) bool { return strings.HasPrefix(test, dir+" ") && test != dir+" TestMain" }
 		if ofProduct && !slices.ContainsFunc(short, covers) {

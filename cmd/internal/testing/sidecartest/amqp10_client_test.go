@@ -53,6 +53,7 @@ type link10 struct {
 	unsettled   []uint32
 	partial     []byte
 	partialID   uint32
+	unsent      []func() // each sends a frame of a sender's incomplete message
 }
 
 // dial10 pipelines a whole handshake.
@@ -267,6 +268,19 @@ func (c *peer10) flow(s *session10, l *link10, credit uint32, drain, echo bool) 
 
 // transfer sends a message in frames of 100 kB, or aborts it in the last one.
 func (c *peer10) transfer(l *link10, m []byte, settled, aborts bool, state []byte) {
+	c.beginTransfer(l, m, settled, aborts, state)
+	l.sendFrames(len(l.unsent))
+}
+
+func (l *link10) sendFrames(count int) {
+	for _, send := range l.unsent[:count] {
+		send()
+	}
+	l.unsent = l.unsent[count:]
+}
+
+// beginTransfer is transfer, but sends only the first frame.
+func (c *peer10) beginTransfer(l *link10, m []byte, settled, aborts bool, state []byte) {
 	x := &wire.Transfer{
 		Handle: l.handle, DeliveryID: wire.Some(l.deliveries), DeliveryTag: fmt.Append(nil, l.deliveries), MessageFormat: wire.Some(0),
 		Settled: settled, State: state,
@@ -275,12 +289,14 @@ func (c *peer10) transfer(l *link10, m []byte, settled, aborts bool, state []byt
 	l.deliveries++
 	l.count++
 	l.credit--
-	for len(m) > 0 {
-		n := min(len(m), 100_000)
-		x.More = n < len(m)
-		x.Aborted = aborts && !x.More
-		c.send(l.channel, x, m[:n])
-		l.next++
-		m = m[n:]
+	for part := range slices.Chunk(m, 100_000) {
+		l.unsent = append(l.unsent, func() {
+			m = m[len(part):]
+			x.More = len(m) > 0
+			x.Aborted = aborts && !x.More
+			c.send(l.channel, x, part)
+			l.next++
+		})
 	}
+	l.sendFrames(1)
 }

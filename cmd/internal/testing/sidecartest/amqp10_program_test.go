@@ -1,7 +1,6 @@
 package sidecartest
 
 import (
-	"bytes"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -46,7 +45,7 @@ func (s *site) play10(address string, seed uint64, around func(move int, write f
 	p := &program10{site: s, r: rand.New(rand.NewPCG(seed, 1)), hasStream: seed%2 == 1}
 	s.Logf("-seed %d", seed)
 	p.queues = []string{"plain", pick(p.r, "short", "limited")}
-	p.large = p.oneIn(6)
+	p.large = hasLargeMessages(seed) || p.oneIn(12)
 	p.keeps = p.oneIn(3)
 	p.prepare(address, seed%3 == 0)
 	defer p.c.Close()
@@ -57,7 +56,7 @@ func (s *site) play10(address string, seed uint64, around func(move int, write f
 			p.sent = fmt.Sprint("alarm ", s.alarm.Load())
 			p.settle()
 		}
-		p.move()
+		p.move(move)
 		around(move, p.c.flush)
 		p.settle()
 	}
@@ -127,17 +126,28 @@ func (p *program10) links(wanted func(*link10) bool) (list []*link10) {
 	return list
 }
 
-func (p *program10) move() {
+func (p *program10) move(move int) {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	p.count++
 	ended := p.links(func(l *link10) bool { return !l.attached })
-	senders := p.links(func(l *link10) bool { return !l.receives && l.credit > 0 })
+	senders := p.links(func(l *link10) bool { return !l.receives && l.credit > 0 && len(l.unsent) == 0 })
+	incomplete := p.links(func(l *link10) bool { return len(l.unsent) > 0 })
 	receivers := p.links(func(l *link10) bool { return l.receives })
 	holders := p.links(func(l *link10) bool { return len(l.unsettled) > 0 })
+	p.continueMessages(incomplete)
 	switch n := p.r.IntN(40); {
+	case move == declaringMove && !p.wide.shut:
+		p.ask("PUT", "/queues/late", amqp10.Map{{Key: "durable", Value: true}, {Key: "arguments", Value: amqp10.Map{
+			{Key: "x-max-length", Value: int32(2)}, {Key: "x-overflow", Value: "drop-head"},
+		}}})
+		p.queues = append(p.queues, "late")
 	case len(ended) > 0:
 		p.detach(ended[0])
+	case len(incomplete) > 0 && !p.wide.shut && p.oneIn(5):
+		l := pick(p.r, incomplete...)
+		p.say("complete the message on %s", l.name)
+		l.sendFrames(len(l.unsent))
 	case len(senders) == 0 && !p.alarm.Load(), n < 2:
 		p.attachSender()
 	case len(receivers) == 0, n < 6:
@@ -156,10 +166,19 @@ func (p *program10) move() {
 	case n < 37 && !p.wide.shut:
 		p.request()
 	case n >= 37 && n < 39:
-		p.detach(pick(p.r, append(senders, receivers...)...))
+		p.detach(pick(p.r, slices.Concat(senders, incomplete, receivers)...))
 	default:
 		p.say("window")
 		p.c.flow(p.narrow, nil, 0, false, false)
+	}
+}
+
+// continueMessages sends a few frames of the links' messages in turn, but no last one.
+func (p *program10) continueMessages(links []*link10) {
+	for _, l := range slices.Repeat(links, p.r.IntN(4)) {
+		if len(l.unsent) > 1 && !l.shut {
+			l.sendFrames(1)
+		}
 	}
 }
 
@@ -181,6 +200,7 @@ func (p *program10) anyQueue() string {
 func (p *program10) anyAddress() string {
 	own := p.links(func(l *link10) bool { return l.queue == "own" })
 	switch n := p.r.IntN(12); {
+	case p.routesAll:
 	case n == 0:
 		return pick(p.r, "/queues/missing", "/exchanges/missing/key", "/exchanges/amq.direct/unbound")
 	case n < 3:
@@ -234,7 +254,7 @@ func (p *program10) attachReceiver() {
 		if p.oneIn(3) {
 			source.Filter = append(source.Filter, filter("amqp:application-properties-filter", amqp10.Map{{Key: "odd", Value: true}}))
 		}
-	case taken || n == 2:
+	case taken || n == 2 || queue == "late": // see program.consume
 		source.DistributionMode = "copy"
 		source.Filter = pick(p.r, nil, amqp10.Map{selector})
 		queue = "browser"
@@ -273,8 +293,8 @@ func (p *program10) publish(l *link10) {
 		amqp10.List{uint64(p.count), pick[any](p.r, nil, nil, amqp10.Binary("guest")), to})
 	m = amqp10.AppendSection(m, amqp10.SectionApplicationProperties, amqp10.Map{{Key: "odd", Value: p.count%2 == 1}})
 	body := fmt.Append(nil, "message ", p.count)
-	if p.large && p.oneIn(3) {
-		body = bytes.Repeat(body, pick(p.r, 2_000, 20_000, 60_000, 130_000))
+	if p.large && p.oneIn(2) {
+		body = append(body, filler(p.count, pick(p.r, 20_000, 200_000, pick(p.r, largeSizes...), pick(p.r, largeSizes...)))...)
 	}
 	if p.oneIn(4) {
 		m = amqp10.AppendSection(m, amqp10.SectionValue, string(body))
@@ -284,7 +304,10 @@ func (p *program10) publish(l *link10) {
 	settled := l.settleMode == 1 || (l.settleMode == 2 && p.oneIn(2))
 	aborts := p.oneIn(15)
 	p.say("send %d bytes on %s to %v, settled %v, aborted %v", len(body), l.name, to, settled, aborts)
-	p.c.transfer(l, m, settled, aborts, p.inTransaction(nil))
+	p.c.beginTransfer(l, m, settled, aborts, p.inTransaction(nil))
+	if p.oneIn(4) {
+		l.sendFrames(len(l.unsent))
+	}
 }
 
 func (p *program10) dispose(l *link10) {
@@ -315,7 +338,7 @@ func (p *program10) control() {
 func (p *program10) request() {
 	queue := pick(p.r, p.queues...)
 	binding := amqp10.Map{{Key: "source", Value: "amq.topic"}, {Key: "destination_queue", Value: queue}, {Key: "binding_key", Value: "key"}}
-	request := pick(p.r,
+	p.ask(pick(p.r,
 		[]any{"GET", "/queues/" + queue, nil},
 		[]any{"GET", "/queues/missing", nil},
 		[]any{"DELETE", "/queues/" + queue + "/messages", nil},
@@ -323,7 +346,11 @@ func (p *program10) request() {
 		[]any{"POST", "/bindings", binding},
 		[]any{"GET", "/bindings?src=amq.topic&dstq=" + queue + "&key=key", nil},
 		[]any{"GET", "/api/whoami", nil},
-	)
+	)...)
+}
+
+// ask sends a management request, which is a method, a path and a body.
+func (p *program10) ask(request ...any) {
 	p.say("request %v", request)
 	m := amqp10.AppendSection(nil, amqp10.SectionProperties, amqp10.List{uint64(p.count), nil, request[1], request[0]})
 	p.c.transfer(p.wide.links[requestHandle], amqp10.AppendSection(m, amqp10.SectionValue, request[2]), true, false, nil)

@@ -24,6 +24,9 @@ func (f fault) String() string {
 	return fmt.Sprintf("%s-%s-%.0f", f.party, f.manner, f.lasts.Seconds())
 }
 
+// alarm is the fault in which the nodes block all publishers.
+func alarm(after, lasts time.Duration) fault { return fault{"memory", "full", after, lasts} }
+
 // outlastsHeartbeats reports whether a fault freezes the application's host until its connections time out.
 func (f fault) outlastsHeartbeats() bool {
 	return (f.party == "application" || f.party == "sidecar") && f.manner == "silent" && f.lasts >= time.Minute
@@ -62,6 +65,9 @@ func (w *world) inflict(f fault) {
 	case "dns", "login": // only a new connection needs these, and a stall makes only the sidecar open one
 		defer w.strike(map[string]*hop{"dns": w.dns, "login": w.login}[f.party], f.manner)()
 		w.stall()
+	case "memory":
+		w.alarm.Store(true)
+		defer w.alarm.Store(false)
 	case "node":
 		defer w.failNode(f.manner)()
 	case "site":
@@ -145,7 +151,7 @@ func (w *world) failSite(manner string) (end func()) {
 			w.stopPrimary()
 		}
 		w.n = w.start(w.otherSettings)
-		nodetest.Call(w.T, w.n, "POST", "/api/link/promote", "", 200)
+		nodetest.Call(w.T, w.n, "POST", "/api/link/promote?force=true", "", 200)
 		w.active.Store(w.n)
 	}
 }

@@ -2,6 +2,7 @@ package sidecartest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"strconv"
@@ -12,6 +13,8 @@ import (
 	amqp10 "github.com/Azure/go-amqp"
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/amqp/v091/wire"
+	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -20,16 +23,22 @@ type role struct {
 	name  string
 	run   func(*actor, *amqp.Channel) error
 	run10 func(*actor, *amqp10.Session) error // replaces run for AMQP 1.0
+
+	overflow string // if set, the queue of its results keeps only resultsMax messages
 }
+
+// resultsMax is reached at about the time of a fault.
+const resultsMax = 6
+
+// largeRole takes part in few comparisons, because it takes long.
+var largeRole = role{name: "large", run: (*actor).publishLarge}
 
 var roles = []role{
 	{name: "publisher", run: (*actor).publishAll},
-	{name: "confirmed", run: func(a *actor, ch *amqp.Channel) error {
-		if err := ch.Confirm(false); err != nil {
-			return err
-		}
-		return a.publishAll(ch)
-	}},
+	{name: "confirmed", run: (*actor).publishConfirmed},
+	{name: "refused", run: (*actor).publishConfirmed, overflow: "reject-publish"},
+	{name: "displacing", run: (*actor).publishConfirmed, overflow: "drop-head"},
+	{name: "declaring", run: (*actor).publishConfirmed},
 	{name: "short-lived", run: func(a *actor, ch *amqp.Channel) error {
 		if _, err := ch.QueueDeclare(a.results(), true, false, false, false, nil); err != nil {
 			return err
@@ -59,6 +68,9 @@ type actor struct {
 	role
 	w     *world
 	front string // "direct" or "sidecar"
+
+	conn   *amqp.Connection
+	socket net.Conn // of conn
 
 	mu       sync.Mutex
 	next     int
@@ -127,6 +139,7 @@ func (a *actor) loop() {
 		if err != nil {
 			continue
 		}
+		a.conn = conn
 		closed := conn.NotifyClose(make(chan *amqp.Error, 1))
 		err = a.run(a, ch)
 		_ = conn.Close()
@@ -154,6 +167,7 @@ func (a *actor) dial(try int) (nc net.Conn, err error) {
 		return nil, err
 	}
 	nc = through(recorder{nc, a}, a.w.local)
+	a.socket = nc
 	deadline, _ := ctx.Deadline()
 	return nc, nc.SetDeadline(deadline) // the library clears it after the handshake
 }
@@ -161,7 +175,16 @@ func (a *actor) dial(try int) (nc net.Conn, err error) {
 func (a *actor) publish(ch *amqp.Channel) error {
 	a.next++
 	body := strconv.Itoa(a.next)
-	confirm, err := ch.PublishWithDeferredConfirm("", a.results(), false, false, amqp.Publishing{Body: []byte(body)})
+	exchange := ""
+	if a.name == "declaring" { // each message needs an exchange and a binding that a standby may lack
+		exchange = a.results() + body
+		err := errors.Join(ch.ExchangeDeclare(exchange, "fanout", true, false, false, false, nil),
+			ch.QueueBind(a.results(), "", exchange, false, nil))
+		if err != nil {
+			return err
+		}
+	}
+	confirm, err := ch.PublishWithDeferredConfirm(exchange, a.results(), false, false, amqp.Publishing{Body: []byte(body)})
 	if err == nil && (confirm == nil || confirm.Wait()) {
 		a.note(&a.accepted, body)
 	}
@@ -173,6 +196,55 @@ func (a *actor) publishAll(ch *amqp.Channel) (err error) {
 		err = a.publish(ch)
 	}
 	return err
+}
+
+func (a *actor) publishConfirmed(ch *amqp.Channel) error {
+	if err := ch.Confirm(false); err != nil {
+		return err
+	}
+	return a.publishAll(ch)
+}
+
+// publishLarge sends a large message in a transaction of each of two channels, with one frame of each at every beat.
+// The first channel publishes small messages meanwhile.
+func (a *actor) publishLarge(first *amqp.Channel) error {
+	var channels []*amqp.Channel
+	var frames [][][]byte
+	base := a.next + 1
+	for i := range 2 {
+		ch, err := a.conn.Channel()
+		if err != nil {
+			return err
+		}
+		if err = ch.Tx(); err != nil {
+			return err
+		}
+		a.next++
+		channels = append(channels, ch)
+		m := &wire.BasicPublish{RoutingKey: []byte(a.results())}
+		frames = append(frames, messageFrames(uint16(2+i), m, &message.Properties{}, []byte(paddedBody(a.next))))
+	}
+	err := first.Confirm(false)
+	for round := 0; err == nil && a.w.running.Err() == nil; round++ {
+		for i, own := range frames {
+			if round < len(own) && err == nil {
+				_, _ = a.socket.Write(own[round]) // the library reports a closed connection
+			}
+			if round == len(own)-1 && err == nil {
+				if err = channels[i].TxCommit(); err == nil {
+					a.note(&a.accepted, strconv.Itoa(base+i))
+				}
+			}
+		}
+		err = errors.Join(err, a.publish(first))
+		a.w.pause()
+	}
+	return err
+}
+
+// paddedBody is just too large to travel whole for every second number.
+func paddedBody(number int) string {
+	return strconv.Itoa(number) + filler(number, largeSizes[number%2])
 }
 
 // consume handles deliveries until the program ends.

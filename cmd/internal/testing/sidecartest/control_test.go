@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -43,6 +44,12 @@ func TestTheSidecarIsNeverWorseThanADirectConnection(t *testing.T) {
 	}
 }
 
+func TestTheSidecarIsNeverWorseWithLargeMessagesInAnAlarm(t *testing.T) {
+	const lasts = 8 * time.Second
+	compareRoles(t, []role{largeRole}, alarm(0, lasts), fault{"path", "dead", time.Second, time.Second})
+	compareRoles(t, []role{largeRole}, alarm(4*time.Second, lasts), fault{party: "site", manner: "dead", lasts: time.Second})
+}
+
 func TestTheSidecarIsNeverWorseUnderSeveralFaults(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+*mixes; seed++ {
 		r := rand.New(rand.NewPCG(seed, 4))
@@ -55,11 +62,19 @@ func TestTheSidecarIsNeverWorseUnderSeveralFaults(t *testing.T) {
 			}
 			faults = append(faults, fault{candidates[at], pick(r, manners...), time.Duration(r.IntN(10)) * time.Second, lasts})
 		}
+		if r.IntN(3) == 0 {
+			faults = append(faults, alarm(time.Duration(r.IntN(10))*time.Second, pick(r, durations[:3]...)))
+		}
+		cast := roles
+		if r.IntN(4) == 0 {
+			cast = append(slices.Clone(roles), largeRole)
+			faults[0].after = 0 // its messages are incomplete then
+		}
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			for _, f := range faults {
 				t.Logf("-seed %d -mixes 1: %v after %v", seed, f, f.after)
 			}
-			compareUnder(t, faults...)
+			compareRoles(t, cast, faults...)
 		})
 	}
 }
@@ -88,12 +103,14 @@ type world struct {
 	misled        bool // a configured address has led to the stranger
 }
 
-func compareUnder(t *testing.T, faults ...fault) {
+func compareUnder(t *testing.T, faults ...fault) { compareRoles(t, roles, faults...) }
+
+func compareRoles(t *testing.T, cast []role, faults ...fault) {
 	has := func(word string) bool {
 		return slices.ContainsFunc(faults, func(f fault) bool { return f.party == word || f.manner == word })
 	}
 	w := new(world)
-	withPreparedSite(t, func(s *site) { w.prepare(s, has("login")) }, func(s *site) {
+	withPreparedSite(t, func(s *site) { w.prepare(s, cast, has("login")) }, func(s *site) {
 		w.declare(s.n, has("login"), jobCount)
 		if has("stranger") {
 			settings := nodetest.Settings(s.T, 1)
@@ -115,13 +132,13 @@ func compareUnder(t *testing.T, faults ...fault) {
 	})
 }
 
-func (w *world) prepare(s *site, loginService bool) {
+func (w *world) prepare(s *site, cast []role, loginService bool) {
 	w.site = s
 	for _, h := range []**hop{&w.local, &w.path, &w.balancer, &w.dns, &w.login, &w.hosts[0], &w.hosts[1]} {
 		*h = newHop()
 	}
 	w.flows.Store(newHop())
-	for _, r := range roles {
+	for _, r := range cast {
 		w.actors = append(w.actors, &actor{role: r, w: w, front: "direct"}, &actor{role: r, w: w, front: "sidecar"})
 	}
 	s.settings.Groups = 1
@@ -169,7 +186,11 @@ func (w *world) declare(n *node.Node, loginService bool, jobs int) {
 	g := w.guestAt(n)
 	for _, a := range w.actors {
 		for _, name := range []string{a.jobs(), a.results()} {
-			_, err := g.QueueDeclare(name, true, false, false, true, nil)
+			var arguments amqp.Table
+			if a.overflow != "" {
+				arguments = amqp.Table{"x-max-length": resultsMax, "x-overflow": a.overflow}
+			}
+			_, err := g.QueueDeclare(name, true, false, false, true, arguments)
 			w.must(err)
 		}
 		switch a.name {
@@ -290,15 +311,27 @@ type outcome struct {
 	lost, strayed, repeated []string
 }
 
+// numbersOf checks the padding of each large body, and removes it.
+func (w *world) numbersOf(bodies []string) []string {
+	for i, body := range bodies {
+		word, _, padded := strings.Cut(body, " ")
+		if number, _ := strconv.Atoi(word); padded && body != paddedBody(number) {
+			w.Errorf("the body %.20q of %d bytes is damaged", body, len(body))
+		}
+		bodies[i] = word
+	}
+	return bodies
+}
+
 func (w *world) outcomeOf(a *actor) (o outcome) {
 	g := w.guestAt(w.n)
 	defer g.conn.Close()
-	results := g.drain(a.results())
+	results := w.numbersOf(g.drain(a.results()))
 	present := slices.Concat(results, g.drain(a.jobs()), a.got)
 	if w.stranger != nil {
 		other := w.guestAt(w.stranger)
 		defer other.conn.Close()
-		o.strayed = other.drain(a.results())
+		o.strayed = w.numbersOf(other.drain(a.results()))
 	}
 	due := a.accepted
 	switch a.name {
@@ -306,6 +339,8 @@ func (w *world) outcomeOf(a *actor) (o outcome) {
 		due = numbers(0, jobCount)
 	case "reader":
 		due = w.fed
+	case "displacing":
+		due = due[max(len(due)-resultsMax/2, 0):] // messages without a confirm may have displaced the others
 	}
 	if len(results)+len(a.got) == 0 {
 		w.Errorf("the %s %s has done nothing", a.front, a.role)
@@ -348,6 +383,10 @@ func (w *world) compare(direct, protected *actor) {
 
 func TestDeliveriesKeepNoFrozenApplicationConnected(t *testing.T) {
 	compareUnder(t, fault{party: "application", manner: "silent", lasts: 500 * time.Second})
+}
+
+func TestACloseOutlastsAnAlarmThatIsLongerThanItsHeartbeats(t *testing.T) {
+	compareUnder(t, alarm(0, time.Minute))
 }
 
 func TestAnotherDeploymentFreesNoInputOfAClosedConnection(t *testing.T) {

@@ -196,6 +196,25 @@ func TestADeadApplicationsPublishesWaitForAnAlarmWithoutItsJobs(t *testing.T) {
 	})
 }
 
+func TestADeadApplicationsPublishesWaitForAnAlarmAtTheMemoryLimit(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.startSidecar(sidecar.Options{MemoryLimit: memoryLimit})
+		bulk, a := s.application().declare("bulk"), s.application().declare("q")
+		s.setAlarm(true)
+		for i := 0; i < 1000 && s.sidecar.Stats().BufferedBytes <= memoryLimit; i++ {
+			s.must(bulk.Publish("", "bulk", false, false, amqp.Publishing{Body: make([]byte, 20_000)}))
+			time.Sleep(time.Millisecond)
+		}
+		a.publish("q", 0, 5)
+		_ = a.socket.Close()
+		time.Sleep(20 * time.Second)
+		s.wantWithinMemoryLimit()
+		s.setAlarm(false)
+		time.Sleep(10 * time.Second)
+		s.wantNumbers("q", 0, 5)
+	})
+}
+
 func TestThePauseCountsFromTheNodesLastFrame(t *testing.T) {
 	withSite(t, func(s *site) {
 		a := s.application().declare("q")

@@ -59,6 +59,26 @@ func TestConsumersThatDoNotReadShareTheMemoryLimit(t *testing.T) {
 	}
 }
 
+func TestConsumersThatDoNotReadDelayNoSmallerDelivery(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.startSidecar(sidecar.Options{MemoryLimit: 2 * memoryLimit})
+		for range 6 {
+			c := s.unread()
+			c.send(1, &wire.BasicQos{PrefetchCount: 1})
+			c.send(1, &wire.BasicConsume{Queue: "q", ConsumerTag: "c"})
+			c.flush()
+		}
+		b := s.bystander().declare("other")
+		for range 6 {
+			s.must(b.Publish("", "q", false, false, amqp.Publishing{Body: make([]byte, 1<<20)}))
+		}
+		time.Sleep(3 * time.Second)
+		s.must(b.Publish("", "other", false, false, amqp.Publishing{Body: make([]byte, 300_000)}))
+		prompt := s.application()
+		prompt.next(prompt.consume("other", true))
+	})
+}
+
 func TestLargePublishesShareTheMemoryLimit(t *testing.T) {
 	withSite(t, func(s *site) {
 		s.startSidecar(sidecar.Options{MemoryLimit: memoryLimit})

@@ -100,3 +100,30 @@ func TestTheRefusalOfANamedSessionIsTheSameThroughTheSidecar(t *testing.T) {
 		}
 	})
 }
+
+func TestTheNamedSessionOfADeletedUserGoesToItsSuccessor(t *testing.T) {
+	for when, rule := range map[string]rule{"connected": nil, "away": cutAll} {
+		for _, successor := range []string{"ann", "bob"} {
+			t.Run(when+"/"+successor, func(t *testing.T) {
+				withSite(t, func(s *site) {
+					nodetest.NewUser(s.T, s.n, "ann", ".*", ".*", ".*")
+					a := s.applicationAt("ann:secret@"+s.address, amqp.Table{"x-session-id": "app"})
+					_, err := a.QueueDeclare("own", false, false, true, false, nil)
+					s.must(err)
+					a.publishWithIDs("own", 0, 1)
+					time.Sleep(time.Second)
+					s.relay.set(rule)
+					time.Sleep(2 * time.Second)
+					nodetest.Call(s.T, s.n, "DELETE", "/api/users/ann", "", 204)
+					nodetest.NewUser(s.T, s.n, successor, ".*", ".*", ".*")
+					s.relay.set(nil)
+					a.wantClosed(320, "")
+					b := s.applicationAt(successor+":secret@"+s.address, amqp.Table{"x-session-id": "app"})
+					if _, ok, err := b.Get("own", true); !ok {
+						s.Errorf("the successor has no message: %v", err)
+					}
+				})
+			})
+		}
+	}
+}

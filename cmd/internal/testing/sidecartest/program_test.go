@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
@@ -14,13 +15,28 @@ import (
 
 const (
 	moves         = 40
+	declaringMove = 14 // it adds the queue "late", and does nothing that an asynchronous promotion cannot repeat
 	streamChannel = 3
+	lateChannel   = 4
 	directQueue   = "amq.rabbitmq.reply-to"
 )
+
+// largeSizes are just below the size from which a message travels in pieces, just above it, and far above it.
+var largeSizes = []int{520_000, 525_000, 600_000, 1_100_000}
+
+// counting is a text in which no long part occurs twice.
+var counting = sync.OnceValue(func() string { return strings.Join(numbers(0, 250_000), " ") })
+
+// filler returns bytes for a message's body. They differ from those of other messages, and from place to place.
+func filler(number, size int) string { return " " + counting()[number:number+size-1] }
+
+// hasLargeMessages reports whether a seed's program has them. They are rare, because they take long.
+func hasLargeMessages(seed uint64) bool { return seed%11 == 1 }
 
 var queueArguments = map[string][]byte{
 	"plain":   nil,
 	"short":   table("x-max-length", int32(1), "x-overflow", "reject-publish"),
+	"late":    table("x-max-length", int32(2), "x-overflow", "drop-head"),
 	"grouped": table("x-message-group-key", "header:key"),
 	"limited": table("x-queue-type", "quorum", "x-delivery-limit", int32(1),
 		"x-dead-letter-exchange", "", "x-dead-letter-routing-key", "plain"),
@@ -41,13 +57,14 @@ type program struct {
 	transcript []string
 	messages   int
 	large      bool
+	asksReply  bool // a node may refuse some message at its header
 
 	// These describe the current move.
 	c      *client
 	number uint16
 	h      *channel
 	sent   []string
-	rest   map[*channel][]byte // the end of an incomplete message
+	rest   map[*channel][][]byte // the frames that an incomplete message lacks
 }
 
 func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
@@ -56,21 +73,21 @@ func (p *program) oneIn(n int) bool { return p.r.IntN(n) == 0 }
 
 // play runs a program, and returns its transcript. around is called for each move, and must call write.
 func (s *site) play(address string, seed uint64, around func(move int, write func())) []string {
-	p := &program{site: s, r: rand.New(rand.NewPCG(seed, 1)), hasStream: seed%2 == 1, rest: map[*channel][]byte{}}
+	p := &program{site: s, r: rand.New(rand.NewPCG(seed, 1)), hasStream: seed%2 == 1, rest: map[*channel][][]byte{}}
 	p.queues = []string{"plain", pick(p.r, "short", "grouped", "limited"), pick(p.r, "short", "grouped", "limited")}
 	p.groups = []string{"a", "b"}[:1+seed%2]
 	s.Logf("-seed %d", seed)
 	p.named = seed%3 == 0
-	p.large = p.oneIn(12)
+	p.large = hasLargeMessages(seed)
 	p.prepare(address)
 	alarms := p.oneIn(4)
 	for move := range moves {
-		if alarms && p.oneIn(10) && len(p.rest) == 0 { // an alarm blocks an incomplete message only if it is resent
+		if alarms && p.oneIn(10) {
 			s.setAlarm(!s.alarm.Load())
 			p.sent = append(p.sent, fmt.Sprint("alarm ", s.alarm.Load()))
 			p.settle()
 		}
-		p.move()
+		p.move(move)
 		around(move, p.c.flush)
 		p.settle()
 	}
@@ -101,6 +118,9 @@ func (p *program) prepare(address string) {
 
 // settle waits until nothing more happens, and records the move.
 func (p *program) settle() {
+	if p.asksReply && len(p.rest) > 0 { // the sidecar holds the header of an incomplete message for up to a second
+		time.Sleep(time.Second)
+	}
 	p.awaitQuiet()
 	heard := p.clients[0].take() + strings.ReplaceAll(p.clients[1].take(), "<", "<<")
 	p.transcript = append(p.transcript, strings.Join(p.sent, "; ")+"\n"+heard)
@@ -125,13 +145,13 @@ func (p *program) send(m wire.Method) {
 	p.sent = append(p.sent, fmt.Sprintf("%v %.60s", m.ID(), fmt.Sprint(m)))
 }
 
-func (p *program) move() {
+func (p *program) move(move int) {
 	for _, c := range p.clients {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 	}
 	i := pick(p.r, 0, 0, 0, 1)
-	if p.alarm.Load() { // the withheld frames of two connections would race
+	if p.alarm.Load() || move == declaringMove { // the withheld frames of two connections would race
 		i = 0
 	}
 	p.c = p.clients[i]
@@ -142,14 +162,23 @@ func (p *program) move() {
 	if i == 0 && p.hasStream && p.oneIn(3) {
 		p.number = streamChannel
 	}
+	if move == declaringMove {
+		p.number = lateChannel
+	}
 	p.h = p.c.channels[p.number]
 	p.sent = append(p.sent, fmt.Sprintf("%d.%d", i, p.number))
+	defer p.continueMessages()
 	switch {
+	case move == declaringMove:
+		p.declareLate()
 	case p.h == nil:
 		p.c.open(p.number)
 	case p.rest[p.h] != nil:
-		p.c.out = p.rest[p.h]
-		delete(p.rest, p.h)
+		p.continueMessages()
+		if !p.alarm.Load() && (len(p.rest[p.h]) == 1 || p.oneIn(3)) { // an alarm may or may not block a message that has begun
+			p.c.out = append(p.c.out, slices.Concat(p.rest[p.h]...)...)
+			delete(p.rest, p.h)
+		}
 	case p.h.closing:
 	case p.h.failed:
 		p.send(&wire.ChannelCloseOk{})
@@ -161,6 +190,30 @@ func (p *program) move() {
 	}
 }
 
+// continueMessages sends a few frames of the connection's incomplete messages in turn, but no last one.
+func (p *program) continueMessages() {
+	for range p.r.IntN(3) {
+		for _, number := range slices.Sorted(maps.Keys(p.c.channels)) {
+			if h := p.c.channels[number]; len(p.rest[h]) > 1 {
+				p.c.out = append(p.c.out, p.rest[h][0]...)
+				p.rest[h] = p.rest[h][1:]
+			}
+		}
+	}
+}
+
+// declareLate declares and binds a queue, and fills it. A repeated publish could miss it once it is full.
+func (p *program) declareLate() {
+	p.c.open(p.number)
+	p.h = p.c.channels[p.number]
+	p.send(&wire.QueueDeclare{Queue: "late", Durable: true, Arguments: queueArguments["late"]})
+	p.send(&wire.QueueBind{Queue: "late", Exchange: "amq.topic", RoutingKey: "late"})
+	for range 2 {
+		p.publishTo("amq.topic", "late")
+	}
+	p.queues = append(p.queues, "late")
+}
+
 func (p *program) queueMove() {
 	if p.h.mode == 0 && p.oneIn(2) {
 		m := pick[wire.Method](p.r, &wire.ConfirmSelect{}, &wire.ConfirmSelect{NoWait: true}, &wire.TxSelect{})
@@ -170,23 +223,30 @@ func (p *program) queueMove() {
 			return
 		}
 	}
+	if len(p.h.consumers) > 0 && p.oneIn(20) && !p.alarm.Load() {
+		p.closeChannel()
+		return
+	}
 	for range pick(p.r, 1, 1, 2, 3) {
 		pick(p.r, p.publish, p.publish, p.publish, p.consume, p.get, p.request)()
 	}
 	switch {
+	case p.large && p.oneIn(2) && !p.alarm.Load():
+		p.beginMessage(pick(p.r, largeSizes...))
 	case len(p.h.held) > 0 && !p.oneIn(4):
 		p.settleOne()
 	case p.h.mode == wire.IDTxSelect && p.oneIn(2):
 		p.send(pick[wire.Method](p.r, &wire.TxCommit{}, &wire.TxCommit{}, &wire.TxRollback{}))
 	case p.oneIn(12) && !p.alarm.Load():
-		p.publish()
-		last := len(p.c.out) - (1 + wire.FrameOverhead)
-		p.rest[p.h] = slices.Clone(p.c.out[last:])
-		p.c.out = p.c.out[:last]
-	case p.oneIn(10):
-		p.send(&wire.ChannelClose{})
-		p.h.closing = true
+		p.beginMessage(1)
+	case p.oneIn(10) && len(p.h.consumers) == 0 && !p.alarm.Load(): // a close would race with deliveries
+		p.closeChannel()
 	}
+}
+
+func (p *program) closeChannel() {
+	p.send(&wire.ChannelClose{})
+	p.h.closing = true
 }
 
 func (p *program) streamMove() {
@@ -212,41 +272,71 @@ func (p *program) streamMove() {
 
 func (p *program) queue() string { return pick(p.r, p.queues...) }
 
-func (p *program) publish() {
+func (p *program) destination() (exchange, key string) {
 	switch {
+	case p.routesAll:
 	case p.h.replyTo != "":
-		p.publishTo("", p.h.replyTo)
+		key = p.h.replyTo
 		p.h.replyTo = ""
+		return "", key
 	case p.oneIn(6):
-		p.publishTo("amq.fanout", "all")
-	default:
-		p.publishTo("", p.queue())
+		return "amq.fanout", "all"
 	}
+	return "", p.queue()
+}
+
+func (p *program) publish() { p.publishTo(p.destination()) }
+
+// beginMessage sends the start of a message, which later moves continue.
+func (p *program) beginMessage(size int) {
+	exchange, key := p.destination()
+	frames := p.message(exchange, key, size)
+	sent := 1 + p.r.IntN(min(3, len(frames)-1))
+	p.c.out = append(p.c.out, slices.Concat(frames[:sent]...)...)
+	p.rest[p.h] = frames[sent:]
 }
 
 func (p *program) publishTo(exchange, key string) {
-	p.messages++
-	body := fmt.Appendf(nil, "m%d", p.messages)
+	size := 1
 	if p.large && p.oneIn(8) {
-		body = append(body, strings.Repeat(" ", pick(p.r, 70_000, 70_000, 600_000))...)
+		size = pick(p.r, 70_000, 70_000, 600_000)
 	}
+	p.c.out = append(p.c.out, slices.Concat(p.message(exchange, key, size)...)...)
+}
+
+// message returns the frames of a new message.
+func (p *program) message(exchange, key string, size int) [][]byte {
+	p.messages++
+	body := fmt.Append(nil, "m", p.messages, filler(p.messages, size))
 	properties := message.Properties{Set: message.PropHeaders, Headers: table("key", pick(p.r, p.groups...))}
-	if _, calls := p.h.consumers[directQueue]; calls || (p.oneIn(80) && p.number != streamChannel) {
+	idle := len(p.h.consumers)+len(p.h.gets) == 0 && p.number < streamChannel // a refusal would race with deliveries
+	if _, calls := p.h.consumers[directQueue]; calls || (idle && p.oneIn(40)) {
 		properties.Set |= message.PropReplyTo
 		properties.ReplyTo = directQueue
+		p.asksReply = true
 	}
-	c := p.c
-	c.send(p.number, &wire.BasicPublish{Exchange: []byte(exchange), RoutingKey: []byte(key), Mandatory: !p.oneIn(4)})
-	c.out = wire.AppendHeader(c.out, p.number, 60, uint64(len(body)+1), message.AppendProperties(nil, &properties))
-	for piece := range slices.Chunk(body, frameBytes-wire.FrameOverhead) {
-		c.out = wire.AppendBody(c.out, p.number, piece)
+	p.sent = append(p.sent, fmt.Sprintf("publish m%d of %d bytes to %.20s", p.messages, len(body), key))
+	m := &wire.BasicPublish{Exchange: []byte(exchange), RoutingKey: []byte(key), Mandatory: !p.oneIn(4)}
+	return messageFrames(p.number, m, &properties, body)
+}
+
+// messageFrames returns the frames of a publish. The last byte of the body has its own.
+func messageFrames(number uint16, m *wire.BasicPublish, properties *message.Properties, body []byte) [][]byte {
+	header := wire.AppendHeader(nil, number, 60, uint64(len(body)), message.AppendProperties(nil, properties))
+	frames := [][]byte{wire.AppendMethod(nil, number, m), header}
+	last := len(body) - 1
+	for piece := range slices.Chunk(body[:last], frameBytes-wire.FrameOverhead) {
+		frames = append(frames, wire.AppendBody(nil, number, piece))
 	}
-	c.out = wire.AppendBody(c.out, p.number, []byte(" "))
-	p.sent = append(p.sent, fmt.Sprintf("publish m%d to %.20s", p.messages, key))
+	return append(frames, wire.AppendBody(nil, number, body[last:]))
 }
 
 func (p *program) consume() {
 	queue := pick(p.r, p.queue(), p.queue(), p.queue(), directQueue, "own")
+	if queue == "late" { // with a consumer, it may keep its excess after an alarm or a cut
+		p.get()
+		return
+	}
 	for _, c := range p.clients {
 		for _, h := range c.channels {
 			if _, taken := h.consumers[queue]; taken {
@@ -314,7 +404,7 @@ func (p *program) end() {
 			p.Error("the connection is blocked after the alarm")
 		}
 		for _, number := range slices.Sorted(maps.Keys(c.channels)) {
-			c.out = append(c.out, p.rest[c.channels[number]]...)
+			c.out = append(c.out, slices.Concat(p.rest[c.channels[number]]...)...)
 		}
 		c.open(p.number)
 		c.flush()
@@ -347,7 +437,7 @@ func (s *site) removeQueues() string {
 	defer c.Close()
 	c.open(1)
 	c.send(1, &wire.QueueDelete{Queue: "stream"})
-	for _, name := range []string{"plain", "short", "grouped", "limited"} {
+	for _, name := range []string{"plain", "short", "grouped", "limited", "late"} {
 		c.send(1, &wire.QueueDeclare{Queue: name, Durable: true, Arguments: queueArguments[name]})
 		c.send(1, &wire.BasicConsume{Queue: name, ConsumerTag: name, NoAck: true})
 		c.flush()

@@ -57,7 +57,6 @@ func TestAProgramNoticesNoCut(t *testing.T) {
 		withSite(t, func(s *site) {
 			for seed := first; seed < min(first+programsOfASite, end); seed++ {
 				want := s.play(s.direct(), seed, undisturbed)
-				s.relay.firstVersion = seed%6 == 4
 				for name, newRule := range rules {
 					s.relay.set(newRule(rand.New(rand.NewPCG(seed, 2))))
 					s.compare("cuts of "+name, seed, s.play(s.address, seed, undisturbed), want)
@@ -91,6 +90,10 @@ func noticesNoChange(t *testing.T, play func(s *site, address string, seed uint6
 				time.Sleep(time.Second)
 			})
 		},
+		"lost declaration": func(s *site, write func()) {
+			time.Sleep(lag) // the standby gets the earlier moves
+			s.loseTail(write, func() {})
+		},
 	} {
 		for i := range max(*programs/8, 1) {
 			seed := *firstSeed + i
@@ -101,19 +104,25 @@ func noticesNoChange(t *testing.T, play func(s *site, address string, seed uint6
 			t.Run(name, func(t *testing.T) {
 				withSite(t, func(s *site) {
 					once := name == "switchover" || name == "failover"
-					want := play(s, s.direct(), seed, undisturbed)
-					if once {
+					loses := name == "lost declaration"
+					s.routesAll = loses // afterwards, an unroutable message would close its connection
+					if once || loses {  // first, because a named session learns the standby's address
 						s.addStandby(name == "failover")
 					}
+					want := play(s, s.direct(), seed, undisturbed)
 					got := play(s, s.address, seed, func(move int, write func()) {
-						if move%10 != int(seed%10) || (once && move/10 != 2) || s.alarm.Load() {
+						due := move%10 == int(seed%10) && (!once || move/10 == 2)
+						if loses {
+							due = move == declaringMove
+						}
+						if !due || s.alarm.Load() {
 							write()
 							return
 						}
 						disturb(s, write)
 						s.relay.set(nil)
 					})
-					if name == "failover" { // it makes a stream's offsets jump
+					if name == "failover" || loses { // it makes a stream's offsets jump
 						got, want = withoutOffsets(got), withoutOffsets(want)
 					}
 					s.compare(name, seed, got, want)

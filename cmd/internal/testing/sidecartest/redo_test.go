@@ -210,15 +210,11 @@ func removals(name string, noWait bool) [][]wire.Method {
 }
 
 func TestNoResentMethodRemovesWhatTheNewPrimaryHasConfirmed(t *testing.T) {
-	for _, mode := range []string{"stays", "closes", "first version"} {
+	for _, mode := range []string{"stays", "closes"} {
 		t.Run(mode, func(t *testing.T) {
 			withSite(t, func(s *site) {
 				s.addStandby(false)
-				s.relay.firstVersion = mode == "first version"
 				count := len(removals("", false))
-				if s.relay.firstVersion { // such a session cannot spare an auto-delete queue
-					count--
-				}
 				var clients []*client
 				for i := range 2 * count {
 					name, c := fmt.Sprint("q", i), s.newClient(s.address)
@@ -255,27 +251,6 @@ func TestNoResentMethodRemovesWhatTheNewPrimaryHasConfirmed(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestASessionOfTheFirstVersionRepeatsNoHalfTransaction(t *testing.T) {
-	withSite(t, func(s *site) {
-		s.addStandby(false)
-		s.relay.firstVersion = true
-		a := s.application().declare("jobs", "results", "whole")
-		a.publish("jobs", 0, 1)
-		s.must(a.Tx())
-		s.loseTail(func() {
-			a.publish("results", 0, 1)
-			s.must(a.take("jobs").Ack(false))
-			s.must(a.TxCommit())
-			a.publish("whole", 0, 1)
-			s.must(a.TxCommit())
-		}, func() {})
-		a.wantClosed(320, "a standby was promoted")
-		s.wantNumbers("jobs", 0, 1)
-		s.wantNumbers("results", 0, 0)
-		s.wantNumbers("whole", 0, 1)
-	})
 }
 
 func TestAJobStaysIfItsResultWasDroppedAtTheMemoryLimit(t *testing.T) {

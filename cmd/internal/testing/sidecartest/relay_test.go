@@ -8,7 +8,6 @@ import (
 	"math"
 	"math/rand/v2"
 	"net"
-	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -26,8 +25,6 @@ const (
 	idMove    wire.ID = 0xF000<<16 | 15
 	idQuery   wire.ID = 0xF000<<16 | 18
 )
-
-var versionAndSeed = regexp.MustCompile(`\x02\x1a[A-Z2-7]{26}`)
 
 // verdict is the fate of a frame between the sidecar and a node.
 type verdict int
@@ -52,7 +49,6 @@ type relay struct {
 	active time.Time       // of the last frame, other than those of an idle connection
 	broken map[string]bool // the sessions whose last connection was cut
 
-	firstVersion bool // the sidecar asks for sessions as release 0.6.0 does
 }
 
 // link is one connection from the sidecar to a node.
@@ -151,9 +147,6 @@ func (l *link) follow(f *wire.Frame, up bool) {
 	switch id := methodOf(f); {
 	case id == idHello:
 		l.session = string(f.Payload[5 : 5+f.Payload[4]])
-		if l.relay.firstVersion {
-			f.Payload[versionAndSeed.FindIndex(f.Payload[5:])[0]+5] = 1
-		}
 	case id == idResumed:
 		rest := f.Payload[5+f.Payload[4]:]
 		for range 3 {

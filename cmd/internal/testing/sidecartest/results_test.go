@@ -116,6 +116,30 @@ func TestAChangedPasswordDropsNoPublishOfAClosedConnection(t *testing.T) {
 	})
 }
 
+func TestAClosedConnectionsPublishesWaitForTheChangedPassword(t *testing.T) {
+	for _, logsIn := range []bool{true, false} {
+		withSite(t, func(s *site) {
+			s.addStandby(false)
+			nodetest.NewUser(s.T, s.n, "ann", ".*", ".*", ".*")
+			a := s.applicationAt("ann:secret@"+s.address, nil).declare("q")
+			nodetest.Call(s.T, s.n, "PUT", "/api/users/ann", `{"password":"rotated","tags":""}`, 204)
+			s.loseTail(func() {
+				a.publish("q", 0, 3)
+				s.must(a.conn.Close())
+			}, func() {})
+			time.Sleep(15 * time.Minute)
+			if logsIn {
+				s.must(s.applicationAt("ann:rotated@"+s.address, nil).conn.Close())
+				time.Sleep(10 * time.Second)
+				s.wantNumbers("q", 0, 3)
+			}
+			if err := s.sidecar.Shutdown(s.soon()); (err == nil) != logsIn {
+				s.Errorf("the stop says: %v", err)
+			}
+		})
+	}
+}
+
 func TestARepeatedPublishDisplacesOnlyOlderMessages(t *testing.T) {
 	withSite(t, func(s *site) {
 		s.addStandby(false)

@@ -27,6 +27,7 @@ type site struct {
 	n, standby              *node.Node
 	settings, otherSettings config.Config
 	alarm                   atomic.Bool
+	routesAll               bool // the random programs send no unroutable message
 
 	sidecar  *sidecar.Sidecar
 	address  string // of the sidecar
@@ -140,6 +141,7 @@ func (s *site) setAlarm(on bool) {
 }
 
 func (s *site) addStandby(synchronous bool) {
+	nodetest.Call(s.T, s.n, "PUT", "/api/global-parameters/"+api.ModeParameter, `{"value":{"link-confirm":"async"}}`, 201)
 	s.standby = s.start(s.otherSettings)
 	if synchronous {
 		nodetest.Call(s.T, s.n, "PUT", "/api/policies/%2F/sync",
@@ -174,5 +176,5 @@ func (s *site) failOver(meanwhile func()) {
 	meanwhile()
 	nodetest.Stop(s.T, s.n)
 	s.n = s.start(s.otherSettings)
-	nodetest.Call(s.T, s.n, "POST", "/api/link/promote", "", 200)
+	nodetest.Call(s.T, s.n, "POST", "/api/link/promote?force=true", "", 200)
 }

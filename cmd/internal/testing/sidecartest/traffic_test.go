@@ -144,7 +144,8 @@ func TestDamagedFramesOfTheExtensionHarmNoOtherConnection(t *testing.T) {
 			}
 			return pass
 		})
-		for range 5 * *programs {
+		// The scheduler decides which frames are damaged, and only some damage ends a connection.
+		for i := uint64(0); i < 5**programs || (s.sidecar.Stats().Lost == 0 && i < 2000); i++ {
 			c := s.newClient(s.address)
 			c.open(1)
 			c.send(1, &wire.BasicQos{PrefetchCount: 2})

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/understudy-mq/understudy/interop/checker"
+	"github.com/understudy-mq/understudy/internal/testing/checker"
 )
 
 // tenure is a series of publishes that one site has confirmed, with the times of their sending.
@@ -37,7 +37,7 @@ func (t *Traffic) tenures() (tenures []tenure) {
 	for _, p := range t.History.Producers {
 		confirmed = append(confirmed, p.Attempts...)
 	}
-	confirmed = slices.DeleteFunc(confirmed, func(a checker.Attempt) bool { return a.Fate != checker.Confirmed })
+	confirmed = slices.DeleteFunc(confirmed, func(a checker.Attempt) bool { return a.Outcome != checker.Confirmed })
 	slices.SortFunc(confirmed, func(a, b checker.Attempt) int { return cmp.Compare(a.At, b.At) })
 	for _, a := range confirmed {
 		if site := t.siteOf(a.Node); len(tenures) == 0 || tenures[len(tenures)-1].site != site {

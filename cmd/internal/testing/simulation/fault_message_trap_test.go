@@ -137,7 +137,9 @@ func (c *tappedConn) Write(data []byte) (int, error) {
 			return t.spring(c, data, promised)
 		}
 	}
-	return c.Conn.Write(data)
+	written, err := c.Conn.Write(data)
+	c.process.world.wiretap.record(c, data[:written])
+	return written, err
 }
 
 func (c *tappedConn) CloseWrite() error { return c.Conn.(interface{ CloseWrite() error }).CloseWrite() }

@@ -126,10 +126,12 @@ func DisableFailover(w *World, random *rand.Rand) (end func()) {
 
 func suspendFailover(w *World, random *rand.Rand, verb string, change api.FailoverChange, undo string) (end func()) {
 	return changeRoles(w, func(primary *Site) func() {
+		w.manual.Store(verb == "disable")
 		suspend := operate(w, random, verb+" failover", slices.Clone(primary.Nodes), once(failoverCommand(verb, change)))
 		return func() {
 			suspend()
 			operate(w, random, undo+" failover", w.Nodes(), failoverCommand(undo, api.FailoverChange{}))()
+			w.manual.Store(false)
 		}
 	})
 }

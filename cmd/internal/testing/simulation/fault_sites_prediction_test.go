@@ -269,7 +269,7 @@ func LosePrimaryAndPromote(w *World, random *rand.Rand) (end func()) {
 	lost := loss{from: time.Now(), until: time.Now().Add(time.Second)}
 	var report api.Promotion
 	operate(w, random, "promote site "+standby.Name, standby.Running(), func(at *Node) error {
-		return w.Operator.Call(at, http.MethodPost, "/api/link/promote", nil, &report)
+		return w.Operator.Call(at, http.MethodPost, forcedPromotionPath, nil, &report)
 	})()
 	for _, g := range report.Groups {
 		since := w.began

@@ -51,13 +51,14 @@ func SlowlyMoveVhost(w *World, random *rand.Rand) (end func()) {
 }
 
 // vhostMovesEnded is the check that no vhost is still moving, and that a move has failed only if a
-// group had no quorum or the standby was unavailable.
+// group had no quorum, the standby was unavailable, or a disk had no room.
 func vhostMovesEnded(w *World) error {
 	var vhosts []api.Vhost
 	err := w.Operator.Get(primaryNodes(w)[0], "/api/vhosts", &vhosts)
 	for _, v := range vhosts {
 		failed := v.Move != nil && v.Move.Step == api.VhostMoveFailed
-		if v.Move.Running() || (failed && !strings.Contains(v.Move.Reason, "quorum") && !strings.Contains(v.Move.Reason, "standby")) {
+		names := func(cause string) bool { return strings.Contains(v.Move.Reason, cause) }
+		if v.Move.Running() || (failed && !names("quorum") && !names("standby") && !(w.diskAlarms && names("the disk has no room"))) {
 			return fmt.Errorf("/%s has the move %+v", v.Name, v.Move)
 		}
 	}

@@ -94,7 +94,7 @@ func (w *World) replaceStrandedVolumes() {
 }
 
 // isRedundant reports whether the cluster says that it can do without the node. The check may-stop also
-// passes for the only replica, in a cluster of one node or in the class "single".
+// passes in a cluster of one node, and at a node that holds only a learner of the class "single".
 func (n *Node) isRedundant() bool {
 	var health api.Health
 	var groups []api.Group

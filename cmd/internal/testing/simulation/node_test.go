@@ -9,8 +9,8 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
-	"github.com/understudy-mq/understudy/cmd/pagecache"
 	"github.com/understudy-mq/understudy/internal/diskfault"
+	"github.com/understudy-mq/understudy/internal/testing/pagecache"
 	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
@@ -23,8 +23,8 @@ type Node struct {
 	Export rejoin.Export // used from the next start on; may be nil
 	// TuneRaft changes sizes that have no setting, from the next start on. It may be nil.
 	TuneRaft func(*replication.Options)
-	// Older is the number of feature levels that the node lacks, from the next start on.
-	Older uint64
+	// Unlisted keeps the list of sites empty, as it is in the stored data of an older release.
+	Unlisted bool
 	// MayRefuse allows a start to fail, because an operator may have left unsuitable data.
 	MayRefuse bool
 

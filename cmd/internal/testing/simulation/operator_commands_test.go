@@ -108,6 +108,9 @@ func (d *disasterRun) invent(name string, random *rand.Rand) (shownAt string) {
 	if c.invent != nil {
 		name = strings.TrimSpace(name + " " + c.invent(d, at, random))
 	}
+	if flag := forcingFlag.FindStringIndex(name); flag != nil && d.repertoire.unforced {
+		name = strings.TrimSpace(name[:flag[0]])
+	}
 	err := d.say(at, name)
 	if online := len(c.routes) > 0; online && random.IntN(2) == 0 { // insist, so as to act as soon as a refusal ends
 		for end := time.Now().Add(time.Second); refused(err) && time.Now().Before(end); {
@@ -189,9 +192,7 @@ func pairSubcommands() map[string]subcommand {
 		},
 		"standby forget": {
 			routes: []string{"/api/link/readers/{} DELETE"}, role: api.RolePrimary, invent: (*disasterRun).anyReader,
-			run: func(d *disasterRun, at *Node, line commandLine) error {
-				return d.send(at, http.MethodDelete, "/api/link/readers/"+line.word(0), nil, nil)
-			},
+			run: (*disasterRun).forget,
 		},
 		"failover enable":  {routes: []string{failoverPath + "enable POST"}, role: api.RolePrimary, run: (*disasterRun).enableFailover},
 		"failover disable": forcible(failoverPath+"disable", true),
@@ -200,7 +201,9 @@ func pairSubcommands() map[string]subcommand {
 		"standby unpair":   standbyRemoval(),
 		"failover pause":   plainRequest(api.RolePrimary, http.MethodPost, failoverPath+"pause", api.FailoverChange{}),
 		"failover resume":  plainRequest(api.RolePrimary, http.MethodPost, failoverPath+"resume", api.FailoverChange{}),
-		"standby mode":     {role: api.RolePrimary, invent: oneOf("sync", "default"), run: (*disasterRun).setClusterMode},
+		"standby mode": {
+			role: api.RolePrimary, invent: oneOf("sync", "sync --on-loss degrade(4s)", "default"), run: (*disasterRun).setClusterMode,
+		},
 		"policies set": {
 			routes: []string{"/api/policies/{}/{} PUT"}, role: api.RolePrimary, invent: oneOf("async", "bounded", "sync"),
 			run: (*disasterRun).setLinkPolicy,
@@ -223,7 +226,7 @@ func pairSubcommands() map[string]subcommand {
 		},
 		"vhosts restore": {
 			routes: []string{"/api/vhosts/{}/restore POST", "/api/vhosts/{}/restore/parts POST"}, role: api.RolePrimary,
-			invent: oneOf(queueVhost+" --as copy", queueVhost+" --as "+queueVhost),
+			invent: oneOf(queueVhost+" --as copy", queueVhost+" --as "+queueVhost, queueVhost),
 			run: func(d *disasterRun, at *Node, line commandLine) error {
 				ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 				defer cancel()
@@ -232,6 +235,7 @@ func pairSubcommands() map[string]subcommand {
 			},
 		},
 		"backup delete": plainRequest(api.RolePrimary, http.MethodDelete, backupPath, nil),
+		"go-live":       plainRequest(api.RolePrimary, http.MethodPost, "/api/go-live", nil),
 	}
 }
 
@@ -241,8 +245,8 @@ func (d *disasterRun) observeBefore(at *Node) (api.Link, error) {
 	return d.observe(at)
 }
 
-// promote promotes a standby. Without automatic failover, or with --force, the product announces
-// the loss that the plan states, and warns that both sites may confirm. Otherwise it allows neither.
+// promote promotes a standby. With --force, the product announces the loss that the plan states, and warns that both
+// sites may confirm.
 // With --force the command also revives a fenced cluster, which gives up the other site.
 func (d *disasterRun) promote(at *Node, line commandLine) error {
 	before, err := d.observeBefore(at)
@@ -254,7 +258,7 @@ func (d *disasterRun) promote(at *Node, line commandLine) error {
 	err = d.send(at, http.MethodPost, fmt.Sprint("/api/link/promote?force=", line.has("--force")), nil, &report)
 	cluster := cmp.Or(report.Cluster, before.Cluster)
 	wasStandby := before.Role == api.RoleStandby || cluster != before.Cluster
-	if !refused(err) && wasStandby && (line.has("--force") || !d.promised) {
+	if !refused(err) && wasStandby && line.has("--force") {
 		h := d.histories.of(cluster)
 		h.lossy = true
 		h.unguarded = true
@@ -280,7 +284,7 @@ func (d *disasterRun) rejoin(at *Node, line commandLine) error {
 // pairAnew creates an invitation, and with it sets up an empty standby at the other site.
 func (d *disasterRun) pairAnew(at *Node, _ commandLine) error {
 	var invitation api.Invitation
-	if err := d.send(at, http.MethodPost, "/api/link/invitations", api.NewInvitation{}, &invitation); err != nil {
+	if err := d.send(at, http.MethodPost, invitationPath, api.NewInvitation{}, &invitation); err != nil || d.repertoire.setup != nil {
 		return err
 	}
 	standby := at.Site.Other()
@@ -305,6 +309,18 @@ func (d *disasterRun) emptySite(s *Site) {
 	}
 	d.replaced[s] = true
 	delete(d.removed, s)
+}
+
+// forget forgets a reader. With --force it warns that both sites may confirm.
+func (d *disasterRun) forget(at *Node, line commandLine) error {
+	before, _ := d.observeBefore(at) // the request then fails too
+	began, force := time.Now(), line.has("--force")
+	name := commandLine(slices.DeleteFunc(slices.Clone(line), func(word string) bool { return word == "--force" })).word(0)
+	err := d.send(at, http.MethodDelete, fmt.Sprint("/api/link/readers/", name, "?force=", force), nil, nil)
+	if force && !refused(err) {
+		d.histories.override(before.Cluster, began)
+	}
+	return err
 }
 
 func (d *disasterRun) anyReader(at *Node, random *rand.Rand) string {
@@ -370,6 +386,9 @@ func (d *disasterRun) setClusterMode(at *Node, line commandLine) error {
 	if line.word(0) != "sync" {
 		return d.send(at, http.MethodDelete, path, nil, nil)
 	}
-	keys := map[string]string{"link-confirm": "sync", "link-on-loss": "degrade(4s)"}
+	keys := map[string]string{"link-confirm": "sync"}
+	if line.has("--on-loss") {
+		keys["link-on-loss"] = line.value("--on-loss")
+	}
 	return d.send(at, http.MethodPut, path, map[string]any{"value": keys}, nil)
 }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/pagecache"
+	"github.com/understudy-mq/understudy/internal/testing/pagecache"
 	"github.com/understudy-mq/understudy/replication"
 )
 
@@ -47,6 +47,8 @@ type disasterRun struct {
 	// wantsFailover is set while the operator's last word on automatic failover is to enable it, and
 	// promised once the product has then called the pair protected.
 	wantsFailover, promised bool
+
+	repertoire repertoire
 }
 
 // newDisaster builds a pair with a witness and a backlog, and starts the publishers.
@@ -54,7 +56,7 @@ func newDisaster(w *World, r repertoire) *disasterRun {
 	d := &disasterRun{
 		World: w, histories: newLineage(), founders: map[*Site][]*Node{}, settings: map[*Node]config.Config{},
 		lost: map[*Node]bool{}, links: map[*Node]api.Link{}, stocked: map[*Node]bool{},
-		readyAt: map[*Node]time.Time{}, replaced: map[*Site]bool{}, removed: map[*Site]bool{},
+		readyAt: map[*Node]time.Time{}, replaced: map[*Site]bool{}, removed: map[*Site]bool{}, repertoire: r,
 	}
 	random := w.Random("shape")
 	narrow := random.IntN(100) < r.narrow
@@ -65,6 +67,10 @@ func newDisaster(w *World, r repertoire) *disasterRun {
 	d.addSites(Pick(random, r.sizes), random)
 	d.store = addBackupStore(w)
 	primary := w.Sites[0].Nodes[0]
+	if r.setup != nil {
+		r.setup(w, w.Sites[0], w.Sites[1])
+		w.AwaitReady()
+	}
 	primary.Site.Start()
 	w.Await("the primary is ready", func() error { return w.Operator.Ready(primary.Site.Nodes...) })
 	d.addVhosts(random)
@@ -90,7 +96,9 @@ func (d *disasterRun) addStandby(primary *Node, paired, automatic bool) {
 		}
 		return
 	}
-	d.Must("set up the standby", d.say(primary, "standby invite"))
+	if d.repertoire.setup == nil {
+		d.Must("set up the standby", d.say(primary, "standby invite"))
+	}
 	d.AwaitReady()
 	if automatic {
 		d.Await("automatic failover is enabled", func() error { return d.say(primary, "failover enable") })

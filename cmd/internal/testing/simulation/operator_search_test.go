@@ -21,6 +21,9 @@ type repertoire struct {
 	// These are the shares of seeds, in percent, that begin without a standby or without automatic
 	// failover, whose disks are too full to retain any log, and whose paths have little bandwidth.
 	alone, manual, crowded, narrow int
+
+	unforced bool // the operator gives no command with a forcingFlag
+	setup    Link // starts both sites; nil stands for an invitation
 }
 
 var smallPairs = [][2]int{{1, 1}, {1, 1}, {1, 1}, {1, 1}, {1, 1}, {1, 1}, {3, 1}, {1, 3}}
@@ -35,7 +38,7 @@ var repertoires = map[string]repertoire{
 		manual:   25,
 	},
 	"restores": {
-		commands: []string{"restore", "recover", "backup set", "backup run", "failover claim", outage, hastyRemedy},
+		commands: []string{"restore", "recover", "go-live", "backup set", "backup run", "failover claim", outage, hastyRemedy},
 		mishaps:  []string{"stop a site", "isolate a site", "stop the witness", "destroy a site", "destroy the witness"},
 		sizes:    smallPairs,
 		manual:   25,

@@ -27,7 +27,7 @@ func newOperator(w *World) *Operator {
 type statusError struct{ error }
 
 // Call sends a request to a node, and decodes the response. Both values are JSON, and may be nil.
-// Any status but a success is an error.
+// A *[]byte gets the response as it is. Any status but a success is an error.
 func (o *Operator) Call(n *Node, method, path string, request, response any) error {
 	var body bytes.Buffer
 	if request != nil {
@@ -48,6 +48,10 @@ func (o *Operator) Call(n *Node, method, path string, request, response any) err
 	case answer.StatusCode/100 != 2:
 		return statusError{fmt.Errorf("%s %s: %s: %s", method, r.URL, answer.Status, bytes.TrimSpace(text))}
 	case response == nil:
+		return nil
+	}
+	if raw, ok := response.(*[]byte); ok {
+		*raw = text
 		return nil
 	}
 	return json.Unmarshal(text, response)

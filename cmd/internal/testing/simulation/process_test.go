@@ -14,9 +14,12 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
-	"github.com/understudy-mq/understudy/cmd/pagecache"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/internal/simnet"
+	"github.com/understudy-mq/understudy/internal/testing/pagecache"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -67,10 +70,12 @@ func startProcess(n *Node) *process {
 		Export:  n.Export,
 		Fatal:   p.exit,
 
-		Newer:        -n.Older, // the sum with entry.Level wraps around
 		TuneRaft:     n.TuneRaft,
 		QuickHash:    true,
 		TaskFallback: 1000 * time.Hour, // so that a missed change shows as a lack of progress
+	}
+	if n.Unlisted {
+		o.TuneStore = func(o *store.Options) { o.Skip = changesSites }
 	}
 	n.disk.Limit(int(n.diskBytes), n.hiddenQuota)
 	p.goroutines.Do(func() { w.running.Go(func() { p.run(ctx, o) }) })
@@ -78,6 +83,12 @@ func startProcess(n *Node) *process {
 		w.running.Go(func() { p.stallRepeatedly(limit) })
 	}
 	return p
+}
+
+func changesSites(_ core.CommandID, command []byte) bool {
+	cmd, _, _ := entry.Next(command)
+	x, ok := cmd.(*entry.Parameter)
+	return ok && x.Name == core.ParameterSites
 }
 
 func (p *process) run(ctx context.Context, o node.Options) {

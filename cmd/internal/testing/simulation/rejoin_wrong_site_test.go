@@ -21,7 +21,7 @@ func TestThePrimaryRefusesToRejoinItsStandbyOrItsFencedPredecessor(t *testing.T)
 			}
 		}
 		refuses(former)
-		d.Await("the standby is promoted", func() error { return d.say(promoted.Nodes[0], "standby promote") })
+		d.Await("the standby is promoted", func() error { return d.say(promoted.Nodes[0], "standby promote --force") })
 		d.Await("the former primary is fenced", func() error {
 			if l, _ := d.observe(former.Nodes[0]); !l.Fenced { // a node that does not answer is asked again
 				return errors.New("it is not fenced")

@@ -18,6 +18,7 @@ func TestAHangingAuthenticationServiceStallsNoConnectedClient(t *testing.T) {
 		var response atomic.Value // "" makes the service hang
 		response.Store("allow")
 		w.Serve("auth", ":80", http.HandlerFunc(func(to http.ResponseWriter, r *http.Request) {
+			_ = r.ParseForm() // the server notices a closed connection only after the body
 			text := response.Load().(string)
 			if text == "" {
 				<-r.Context().Done()

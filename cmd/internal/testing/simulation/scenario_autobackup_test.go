@@ -194,3 +194,28 @@ func TestAutomaticBackupsReportFaultsAndKeepTheirSchedule(t *testing.T) {
 		}
 	})
 }
+
+func TestAnUnreadableOlderBackupStopsNoAutomaticOne(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		site := w.addSiteOfGroups("a", 1, 1)
+		site.Start()
+		w.AwaitReady()
+		n := site.contact()
+		store := addBackupStore(w)
+		store.plan.PointInTime = false
+		store.plan.EverySeconds = 600
+		first := store.setAt(n).Backup
+		time.Sleep(10 * time.Minute)
+		n.awaitBackup("a second backup is verified", func(s api.BackupStatus) bool { return s.Backup != first })
+		for _, files := range []string{first + "/snapshot-", first + "/"} {
+			store.archived.Store(files)
+			before := store.setAt(n).Backup // a new plan verifies all backups
+			time.Sleep(10 * time.Minute)
+			n.awaitBackup("a further backup is verified", func(s api.BackupStatus) bool { return s.Backup != before })
+		}
+		n.awaitText("/api/problems", backup.CannotRead)
+		store.archived.Store("")
+		time.Sleep(6 * time.Minute)
+		n.awaitBackup("the first backup is intact again", func(s api.BackupStatus) bool { return len(s.Damaged) == 0 })
+	})
+}

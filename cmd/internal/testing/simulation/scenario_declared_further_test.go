@@ -10,9 +10,9 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 )
 
-// startWithFurtherSite starts a described pair without backups, and adds a further standby as the manual says. With older,
-// the upgrade is not finalized.
-func startWithFurtherSite(w *World, mode string, older uint64) (d *description, primary, standby, far *Node) {
+// startWithFurtherSite starts a described pair without backups, and adds a further standby as the manual says. For unlisted,
+// see Node.Unlisted.
+func startWithFurtherSite(w *World, mode string, unlisted bool) (d *description, primary, standby, far *Node) {
 	d = describe(w, 1, false)
 	d.change(func(c *config.Config) {
 		c.ReplicationMode = mode
@@ -21,7 +21,7 @@ func startWithFurtherSite(w *World, mode string, older uint64) (d *description, 
 	pair := w.Nodes()
 	for _, n := range pair {
 		n.ServeLink()
-		n.Older = older
+		n.Unlisted = unlisted
 		n.Start()
 	}
 	w.AwaitReady()
@@ -31,10 +31,10 @@ func startWithFurtherSite(w *World, mode string, older uint64) (d *description, 
 	far.Config.Standby = true
 	far.Config.LinkSource = pair[0].Name + linkPort
 	far.Config.LinkTokenFile = far.Config.LinkFenceTokenFile
-	far.Older = older
+	far.Unlisted = unlisted
 	far.Start()
 	w.AwaitReady()
-	if older == 0 {
+	if !unlisted {
 		pair[0].awaitText("/api/problems", "It lacks the site c.")
 	}
 	for _, n := range pair {
@@ -52,7 +52,7 @@ func startWithFurtherSite(w *World, mode string, older uint64) (d *description, 
 
 func TestEmptiedSitesFoundNoPrimaryBesideAFurtherSite(t *testing.T) {
 	Run(t, 1, func(w *World) {
-		d, primary, standby, far := startWithFurtherSite(w, "sync", 0)
+		d, primary, standby, far := startWithFurtherSite(w, "sync", false)
 		d.wipe(primary, standby)
 		far.awaitSubmit(http.MethodPost, "/api/link/promote?force=true", "")
 		d.apply([]*Node{primary, standby})
@@ -63,7 +63,7 @@ func TestEmptiedSitesFoundNoPrimaryBesideAFurtherSite(t *testing.T) {
 
 func TestAnEmptySiteReleasesNoConfirmsThatWaitForAFurtherSite(t *testing.T) {
 	Run(t, 1, func(w *World) {
-		d, primary, standby, far := startWithFurtherSite(w, "sync", 0)
+		d, primary, standby, far := startWithFurtherSite(w, "sync", false)
 		primary.mustSubmit(http.MethodPut, "/api/global-parameters/"+api.ModeParameter,
 			`{"value":{"link-confirm":"sync","sites":["a","c"]}}`)
 		primary.Site.awaitSynchronous(far.Site)
@@ -82,9 +82,9 @@ func TestAnEmptySiteReleasesNoConfirmsThatWaitForAFurtherSite(t *testing.T) {
 }
 
 func TestAFurtherSiteKeepsNoFormerPrimaryFromFencingItself(t *testing.T) {
-	runCases(t, map[string]uint64{"finalized": 0, "not finalized": 1}, func(w *World, older uint64) {
-		d, former, present, far := startWithFurtherSite(w, "", older)
-		present.Config.Sites, _, _ = strings.Cut(present.Config.Sites, ",c=") // or it would take no standby before the finalization
+	runCases(t, map[string]bool{"listed": false, "unlisted": true}, func(w *World, unlisted bool) {
+		d, former, present, far := startWithFurtherSite(w, "", unlisted)
+		present.Config.Sites, _, _ = strings.Cut(present.Config.Sites, ",c=") // or it would take no standby without a list
 		present.Stop()
 		present.Start()
 		time.Sleep(noticeTime)
@@ -105,11 +105,11 @@ func TestAFurtherSiteKeepsNoFormerPrimaryFromFencingItself(t *testing.T) {
 
 func TestAnEmptySiteWaitsBesideAFurtherOneThatThePrimaryHasNotListed(t *testing.T) {
 	Run(t, 1, func(w *World) {
-		d, primary, standby, far := startWithFurtherSite(w, "", 1)
+		d, primary, standby, far := startWithFurtherSite(w, "", true)
 		far.Stop()
 		d.wipe(standby)
 		standby.Start()
-		w.Await("the empty site waits", func() error { return standby.shows("/health/ready", false, "understudy upgrade finish") })
+		w.Await("the empty site waits", func() error { return standby.shows("/health/ready", false, "Let that site connect") })
 		if holds := mustGet[api.Link](primary, "/api/link").Holds; len(holds) != 2 {
 			w.Errorf("the primary retains its log for %+v", holds)
 		}
@@ -118,7 +118,7 @@ func TestAnEmptySiteWaitsBesideAFurtherOneThatThePrimaryHasNotListed(t *testing.
 
 func TestAnEmptySiteEndsNoFencingOfAFurtherSite(t *testing.T) {
 	Run(t, 2, func(w *World) {
-		d, primary, standby, far := startWithFurtherSite(w, "", 0)
+		d, primary, standby, far := startWithFurtherSite(w, "", false)
 		far.Site.takeOver(primary.Site)
 		w.AwaitStandbys(far.Site, standby.Site)
 		heal := partition(w, []string{far.Name}, []string{primary.Name, standby.Name})

@@ -19,7 +19,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/pagecache"
+	"github.com/understudy-mq/understudy/internal/testing/pagecache"
 )
 
 // description is a deployment whose settings declare its protection, with the messages that it has confirmed.
@@ -225,7 +225,7 @@ func (d *description) wantAll(s *Site) {
 // takeOver makes the standby the primary, as the manual says.
 func (d *description) takeOver(standby *Site) {
 	if !d.automatic() {
-		standby.contact().awaitSubmit(http.MethodPost, "/api/link/promote", "")
+		standby.contact().awaitSubmit(http.MethodPost, forcedPromotionPath, "")
 	}
 	d.Await("site "+standby.Name+" serves", standby.contact().admitsClient)
 }
@@ -237,8 +237,8 @@ func (d *description) giveUpStandby(primary *Site) {
 		d.Await("the empty site waits", func() error { return founder.shows("/health/ready", false, "may have been promoted") })
 		_, reason, err := founder.getText("/health/ready")
 		d.Must("read the remedy", err)
-		name := regexp.MustCompile(`standby forget ([\w-]+)`).FindStringSubmatch(reason)[1]
-		primary.contact().awaitSubmit(http.MethodDelete, "/api/link/readers/"+name, "")
+		name := regexp.MustCompile(`standby forget --force ([\w-]+)`).FindStringSubmatch(reason)[1]
+		primary.contact().awaitSubmit(http.MethodDelete, "/api/link/readers/"+name+"?force=true", "")
 	}
 }
 
@@ -523,17 +523,23 @@ func TestOldVolumesBesideTheRestoreOfAnEarlierPrimaryAreASplitBrain(t *testing.T
 	})
 }
 
+// describeCopy adds a node on another host, with this one's settings, that restores this one's backups.
+func (n *Node) describeCopy() *Node {
+	copied := n.world.addSiteOfGroups("c", 1, 1).Nodes[0]
+	own := copied.Config
+	copied.Config = n.Config
+	copied.Config.Peer, copied.Config.Cluster = own.Peer, own.Cluster
+	copied.Config.Sites = "a=" + copied.Name + linkPort
+	copied.Config.RestoreFrom = n.Config.BackupTo
+	return copied
+}
+
 func TestARestoredCopyOnOtherHostsTakesNoWitnessRecord(t *testing.T) {
 	Run(t, 2, func(w *World) {
 		d := startDescribed(w, 1, true)
 		original := w.Nodes()[0]
-		copied := w.addSiteOfGroups("c", 1, 1).Nodes[0]
-		own := copied.Config
-		copied.Config = original.Config
-		copied.Config.Peer, copied.Config.Cluster = own.Peer, own.Cluster
-		copied.Config.Sites = "a=" + copied.Name + linkPort
+		copied := original.describeCopy()
 		copied.Config.WitnessTokenFile = copied.WriteFile("witness-token", "a simulated token")
-		copied.Config.RestoreFrom = original.Config.BackupTo
 		if w.seed%2 == 0 { // as if both named a balancer
 			copied.Config.AMQPAdvertise = original.Name + amqpPort
 		}
@@ -545,6 +551,18 @@ func TestARestoredCopyOnOtherHostsTakesNoWitnessRecord(t *testing.T) {
 			w.Errorf("the copy serves too")
 		}
 		d.wantAll(w.Sites[0])
+	})
+}
+
+func TestADeclaredCopyOnOtherHostsIsHeld(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		startDescribed(w, 1, false)
+		original := w.Nodes()[0]
+		copied := original.describeCopy()
+		copied.Start()
+		copied.awaitText(backupPath, `"state":"paused"`)
+		copied.mustSubmit(http.MethodPost, "/api/go-live", "")
+		copied.awaitText(backupPath, `"state":"running"`)
 	})
 }
 
@@ -620,13 +638,13 @@ func TestACommandOverridesASettingUntilThatChanges(t *testing.T) {
 	})
 }
 
-func TestAFormerPrimaryIsFencedAlsoBeforeAnUpgradeIsFinalized(t *testing.T) {
+func TestAFormerPrimaryIsFencedAlsoWithoutAListOfSites(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		d := describe(w, 1, false)
 		d.change(func(c *config.Config) { c.ReplicationMode = "" })
 		former, present := d.Sites[0], d.Sites[1]
 		for _, n := range w.Nodes() {
-			n.Older = 1
+			n.Unlisted = true
 			n.Start()
 		}
 		w.AwaitReady()
@@ -638,7 +656,7 @@ func TestAFormerPrimaryIsFencedAlsoBeforeAnUpgradeIsFinalized(t *testing.T) {
 		d.apply(former.Nodes)
 		w.AwaitReady()
 		if sites := mustGet[api.Link](present.contact(), "/api/link").Roster; len(sites) > 0 {
-			w.Errorf("the upgrade is finalized: the sites are %+v", sites)
+			w.Errorf("the sites are %+v", sites)
 		}
 		giveBack()
 		former.contact().awaitText("/api/link", `"fenced":true`)

@@ -65,7 +65,7 @@ func TestADuplicateIsDroppedAfterALeaderChangeAndASynchronousFailover(t *testing
 
 		p.primary.killNodes()
 		n := p.standby.contact()
-		n.awaitSubmit(http.MethodPost, "/api/link/promote", "")
+		n.awaitSubmit(http.MethodPost, forcedPromotionPath, "")
 		publishKeys(n, "a", "b", "c")
 		c := n.openClient("")
 		for _, queue := range []string{"bound", "own"} {

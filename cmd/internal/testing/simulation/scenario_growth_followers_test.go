@@ -14,8 +14,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/cmd/internal/site/witness"
-	"github.com/understudy-mq/understudy/cmd/pagecache"
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/testing/pagecache"
 )
 
 // The backup knows only one node. A group is added, and every replica of every group is replaced.

@@ -56,7 +56,7 @@ func TestASiteShowsThatTheOtherIsRefusedDeadOrGone(t *testing.T) {
 		reader := mustGet[api.Status](n, "/api/status").Replication[0].Name
 		n.mustRefuse(http.MethodDelete, "/api/link/readers/"+reader, "", "is connected")
 		p.standby.killNodes()
-		absent.says = "standby forget " + reader
+		absent.says = "standby forget --force " + reader
 		w.showsUntil(p.bySite(absent, shown{}), func() { n.mustSubmit(http.MethodDelete, "/api/link/readers/"+reader, "") })
 	})
 }
@@ -143,7 +143,7 @@ func TestBothSitesShowUnreplicatedMessagesUntilTheRejoin(t *testing.T) {
 		p := addLinkedSites(w, oneOrThree(w), oneOrThree(w), 1).startHealthy()
 		heal := p.cutLink()
 		p.primary.contact().storeWork(5)
-		p.standby.contact().mustSubmit(http.MethodPost, "/api/link/promote", "")
+		p.standby.contact().mustSubmit(http.MethodPost, forcedPromotionPath, "")
 		heal()
 		tail := shown{problem: api.ProblemLostTail, says: "standby lost-tail", alert: "FormerPrimary"}
 		w.showsUntil(p.bySite(tail, tail), p.requestRejoin)
@@ -160,7 +160,7 @@ func TestBothSitesShowASplitBrainWhileTheTokenCannotFence(t *testing.T) {
 		next := p.startHealthy().standby.contact()
 		p.presentToken(readToken)
 		w.Must("read the plan", next.shows("/api/link/plan", true, `"planned":false`, "--link-fence-token-file"))
-		next.mustSubmit(http.MethodPost, "/api/link/promote", "")
+		next.mustSubmit(http.MethodPost, forcedPromotionPath, "")
 		split := shown{problem: api.ProblemSplitBrain, says: "Stop the former primary", alert: "SplitBrain"}
 		w.showsUntil(p.bySite(split, split), func() {
 			p.presentToken(LinkToken)

@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/pagecache"
+	"github.com/understudy-mq/understudy/internal/testing/pagecache"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 

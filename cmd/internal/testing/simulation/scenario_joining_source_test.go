@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
-	"github.com/understudy-mq/understudy/cmd/pagecache"
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/testing/pagecache"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication/durable"
@@ -23,7 +23,7 @@ func TestAJoiningNodeNeverReportsAnOutdatedGeneration(t *testing.T) {
 		p := addLinkedSites(w, 1, 1, 2).start()
 		p.primary.killNodes()
 		promoted := p.standby.contact()
-		promoted.awaitSubmit(http.MethodPost, "/api/link/promote", "")
+		promoted.awaitSubmit(http.MethodPost, forcedPromotionPath, "")
 		joiner := p.standby.AddJoiner()
 		joiner.ServeLink()
 		w.Network.SetDelay(promoted.Name, joiner.Name, 300*time.Millisecond)
@@ -33,7 +33,7 @@ func TestAJoiningNodeNeverReportsAnOutdatedGeneration(t *testing.T) {
 		w.Must("write the token", durable.Replace(host.FS, "/token", []byte(LinkToken)))
 		secure, err := standby.ClientTLS(w.Certificate("reader"), slog.New(slog.DiscardHandler))
 		w.Must("read the certificate", err)
-		tap := link.NewTapOn(host, "reader", "/token", secure)
+		tap := link.NewTap(host, "reader", "/token", secure)
 		defer tap.Close()
 
 		w.Await("the new node serves a heartbeat and a snapshot", func() error {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/interop/checker"
+	"github.com/understudy-mq/understudy/internal/testing/checker"
 )
 
 // find searches a vhost's message history at the node.
@@ -67,7 +67,7 @@ func (t *Traffic) checkTimelines(at *Node, unreplicated int) (total map[string]i
 				}
 			}
 			agrees := n["enqueued"] == 0
-			if a.Fate == checker.Confirmed || received[a.ID] > 0 {
+			if a.Outcome == checker.Confirmed || received[a.ID] > 0 {
 				agrees = n["published"] == 1 && n["enqueued"] == 1 && n["acknowledged"] == 1 && len(m.Now)+len(m.Notes) == 0 &&
 					n["delivered"] == 1+n["requeued"] && n["delivered"]+unreplicated >= received[a.ID] && n["left"] == n["arrived"] &&
 					m.Events[0].Time >= began.Add(time.Duration(a.At)-time.Second).UnixMilli()

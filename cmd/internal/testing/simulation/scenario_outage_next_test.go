@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/pagecache"
+	"github.com/understudy-mq/understudy/internal/testing/pagecache"
 )
 
 // nextRequests has the request of each command that a problem may advise in an outage.
@@ -73,6 +73,9 @@ var outageLosses = map[string]func(linkedSites) *Site{
 	},
 	"the standby": func(p linkedSites) *Site {
 		p.standby.killNodes()
+		if n := p.primary.contact(); mustGet[api.Link](n, "/api/link").Failover == nil { // confirms wait until the operator decides
+			n.mustSubmit(http.MethodPost, removalPath, forced)
+		}
 		return p.primary
 	},
 	"the primary's volumes": func(p linkedSites) *Site {

@@ -29,7 +29,7 @@ func TestASidecarCountsWithoutAnOpenConnection(t *testing.T) {
 		sites := w.AddNamedSites(3, 1)
 		w.StartSites()
 		startBehindSidecar("app", sites[0].Nodes[:1], false, true)
-		w.allAnswer(`"protected":true`, `vhosts.","gaps"`)
+		w.allAnswer(`"protected":true`, `needs --force.","gaps"`)
 		heal := partition(w, Names(sites[1].Nodes), []string{"app"})
 		w.allAnswer(`"protected":false`, "Sidecars cannot reach the standby", `"stranded_sidecars":1`)
 		sites[0].contact().awaitText("/api/problems", api.ProblemSidecarStranded)

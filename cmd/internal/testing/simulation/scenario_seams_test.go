@@ -17,8 +17,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
-	"github.com/understudy-mq/understudy/cmd/pagecache"
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/testing/pagecache"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 

@@ -128,7 +128,7 @@ func TestAnOlderCopyOfAReplacedPrimaryIsFenced(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		p := addLinkedSites(w, oneOrThree(w), 1, 1).start()
 		p.returnToOlderCopy(func() {})
-		p.standby.contact().mustSubmit(http.MethodPost, "/api/link/promote", "")
+		p.standby.contact().mustSubmit(http.MethodPost, forcedPromotionPath, "")
 		p.primary.Start()
 		p.standby.contact().awaitRejoined()
 	})

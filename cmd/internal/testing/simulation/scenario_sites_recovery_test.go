@@ -90,7 +90,7 @@ func TestAFailedExportIsReported(t *testing.T) {
 		former.Export = func(*datadir.Dir, map[uint64]uint64, io.Writer, func()) ([]uint64, error) {
 			return nil, io.ErrUnexpectedEOF
 		}
-		p.start().standby.contact().mustSubmit(http.MethodPost, "/api/link/promote", "")
+		p.start().standby.contact().mustSubmit(http.MethodPost, forcedPromotionPath, "")
 		p.standby.contact().awaitRejoined()
 		former.awaitText("/api/problems", "/former/")
 	})

@@ -105,7 +105,7 @@ func TestALeaderWithoutAPathToThePrimaryKeepsThePairProtected(t *testing.T) {
 func (t *Traffic) medianConfirmTime() time.Duration {
 	var waits []time.Duration
 	for _, a := range t.History.Producers[0].Attempts {
-		waits = append(waits, time.Duration(a.FateAt-a.At))
+		waits = append(waits, time.Duration(a.OutcomeAt-a.At))
 	}
 	slices.Sort(waits)
 	return waits[len(waits)/2]

@@ -39,7 +39,7 @@ func TestAStandbyWithASmallerDiskCanBePromotedAndDrained(t *testing.T) {
 			w.Errorf("the primary says %q; it has warned before: %v", answer.Summary, warned)
 		}
 		primary.Kill()
-		small.mustSubmit(http.MethodPost, "/api/link/promote", "")
+		small.mustSubmit(http.MethodPost, forcedPromotionPath, "")
 		c = small.openClient("")
 		q, err := c.QueueDeclarePassive("backlog", true, false, false, false, nil)
 		w.Must("count the messages", err)

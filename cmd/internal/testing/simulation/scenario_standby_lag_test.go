@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/interop/checker"
+	"github.com/understudy-mq/understudy/internal/testing/checker"
 )
 
 // secondsRange bounds a number of seconds. An age that a node does not report counts as -1.
@@ -73,7 +73,7 @@ func TestLagIsSmallWhileTheLinkWorksAndGrowsWhenItIsCutOrThePrimaryIsDead(t *tes
 		n.Start()
 		time.Sleep(noticeTime)
 		wantLag(n, "after a restart without the primary", large, unknown)
-		n.mustSubmit(http.MethodPost, "/api/link/promote", "")
+		n.mustSubmit(http.MethodPost, forcedPromotionPath, "")
 		wantLag(n, "after the promotion", zero, unknown)
 	})
 }
@@ -89,7 +89,7 @@ func TestAForcedPromotionLosesNothingFromBeforeItsRecoveryPointWhichIsRecent(t *
 		p.primary.killNodes()
 		clients.Stop()
 		var report api.Promotion
-		w.Must("promote", w.Operator.Call(p.standby.contact(), http.MethodPost, "/api/link/promote", nil, &report))
+		w.Must("promote", w.Operator.Call(p.standby.contact(), http.MethodPost, forcedPromotionPath, nil, &report))
 		point := time.UnixMilli(*cmp.Or(report.Groups[1].MissingSince, new(int64)))
 		w.wantWithin("the time from the recovery point to the cut", cut.Sub(point), time.Second)
 		now := clients.History.Now()

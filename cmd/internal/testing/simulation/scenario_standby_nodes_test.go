@@ -75,7 +75,7 @@ func TestAPromotionAtThreeNodesContinuesWhenTheLeaderIsKilled(t *testing.T) {
 		for _, n := range p.standby.Nodes {
 			w.running.Go(func() {
 				var report api.Promotion
-				err := w.Operator.Call(n, http.MethodPost, "/api/link/promote", nil, &report)
+				err := w.Operator.Call(n, http.MethodPost, forcedPromotionPath, nil, &report)
 				if n == leader {
 					return
 				}
@@ -114,7 +114,7 @@ func TestAStandbyParksAClientUntilThePromotionOrTheHandshakeTimeout(t *testing.T
 		admitted := make(chan error, 1)
 		go func() { admitted <- n.admitsClient() }()
 		time.Sleep(time.Second)
-		n.mustSubmit(http.MethodPost, "/api/link/promote", "")
+		n.mustSubmit(http.MethodPost, forcedPromotionPath, "")
 		w.Must("admit the parked client", nextFrom(w, "the parked client", admitted))
 	})
 }

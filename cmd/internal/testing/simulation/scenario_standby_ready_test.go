@@ -60,7 +60,7 @@ func TestANodeThatMissedThePromotionStartsAsAPrimary(t *testing.T) {
 		late := p.standby.Nodes[2]
 		late.Stop()
 		p.primary.killNodes()
-		p.standby.contact().awaitSubmit(http.MethodPost, "/api/link/promote", "")
+		p.standby.contact().awaitSubmit(http.MethodPost, forcedPromotionPath, "")
 		w.Must("write the definitions", os.WriteFile(file, []byte(`{"queues":[{"name":"orders","vhost":"/","durable":true}]}`), 0o600))
 		late.Config.Standby = false
 		late.Config.LoadDefinitions = file

@@ -8,7 +8,10 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-const plainPromotion = "/api/link/promote"
+const (
+	plainPromotion    = "/api/link/promote"
+	modeParameterPath = "/api/global-parameters/" + api.ModeParameter
+)
 
 // threeSites starts a primary and two standbys of one node each, after calling the functions in prepare.
 func threeSites(w *World, prepare ...func()) (a, b, c *Site) {
@@ -48,12 +51,18 @@ func TestTheOperatorChoosesTheSynchronousStandby(t *testing.T) {
 func TestOnlyTheSuccessorIsPromotedWithoutForce(t *testing.T) {
 	runCases(t, map[string]bool{"informed": true, "cut off": false}, func(w *World, informed bool) {
 		a, b, c := threeSites(w)
+		a.contact().mustSubmit(http.MethodDelete, modeParameterPath, "")
+		a.awaitSynchronous(b)
+		time.Sleep(noticeTime)
 		successor, other := c, b
-		if !informed { // site b keeps its permission, so site c must not get one
+		const choice = `{"value":{"sites":["a","c"]}}`
+		if informed {
+			a.contact().mustSubmit(http.MethodPut, modeParameterPath, choice)
+		} else { // site b keeps its permission, so site c must not get one
 			partition(w, Names(a.Nodes), Names(b.Nodes))
 			successor, other = b, c
+			a.contact().mustRefuse(http.MethodPut, modeParameterPath, choice, "would not learn")
 		}
-		a.ChooseSynchronous(a, c)
 		time.Sleep(5 * time.Second)
 		a.killNodes()
 		other.contact().mustRefuse(http.MethodPost, plainPromotion, "", "not the primary's successor")
@@ -79,8 +88,10 @@ func TestAForgottenSuccessorIsReplaced(t *testing.T) {
 		a, b, c := threeSites(w)
 		gone := mustGet[api.Link](b.contact(), "/api/link").Cluster
 		b.killNodes()
-		a.contact().awaitSubmit(http.MethodDelete, "/api/link/readers/standby-"+gone, "")
-		w.AwaitStandbys(a, c)
+		a.contact().awaitSubmit(http.MethodDelete, "/api/link/readers/standby-"+gone+"?force=true", "")
+		a.contact().mustSubmit(http.MethodDelete, modeParameterPath, "")
+		a.awaitSynchronous(c)
+		time.Sleep(noticeTime)
 		a.killNodes()
 		c.contact().mustSubmit(http.MethodPost, plainPromotion, "")
 	})

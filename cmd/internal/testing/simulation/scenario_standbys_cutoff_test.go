@@ -45,7 +45,7 @@ func TestOtherSitesAreChosenWhileTheSuccessorIsCutOff(t *testing.T) {
 		if returns {
 			heal()
 		} else {
-			a.contact().awaitSubmit(http.MethodDelete, "/api/link/readers/"+b.readerName(), "")
+			a.contact().awaitSubmit(http.MethodDelete, "/api/link/readers/"+b.readerName()+"?force=true", "")
 		}
 		a.awaitSynchronous(c)
 		nextFrom(w, "the confirm", pending.Done())
@@ -83,7 +83,7 @@ func TestPoliciesThatAreSetWhileAStandbyIsCutOffWaitForTheSuccessor(t *testing.T
 		gone := b.readerName()
 		a.contact().awaitText("/api/link/modes", gone)
 		b.killNodes()
-		a.contact().awaitSubmit(http.MethodDelete, "/api/link/readers/"+gone, "")
+		a.contact().awaitSubmit(http.MethodDelete, "/api/link/readers/"+gone+"?force=true", "")
 		a.waitsForNoneBut(c)
 		a.contact().awaitText("/api/link/modes", c.readerName())
 	})
@@ -95,7 +95,7 @@ func TestTheAdviceAfterAFailoverKeepsTheThirdSite(t *testing.T) {
 		a.ChooseSynchronous(a, b)
 		a.awaitSynchronous(b)
 		a.killNodes()
-		b.contact().mustSubmit(http.MethodPost, plainPromotion, "")
+		b.contact().mustSubmit(http.MethodPost, forcedPromotionPath, "")
 		w.AwaitStandbys(b, c)
 		b.contact().awaitText("/api/problems", "standby unpair --force")
 		b.contact().mustSubmit(http.MethodPost, removalPath, `{"force":true}`)
@@ -111,7 +111,7 @@ func TestNoStandbyTakesOverWhileTheSuccessorTakesFailoverForOff(t *testing.T) {
 		"it stays cut off": nil,
 		"it returns":       func(_, _ *Site, heal func()) { heal() },
 		"it is forgotten": func(a, b *Site, _ func()) {
-			a.contact().awaitSubmit(http.MethodDelete, "/api/link/readers/"+b.readerName(), "")
+			a.contact().awaitSubmit(http.MethodDelete, "/api/link/readers/"+b.readerName()+"?force=true", "")
 			b.killNodes()
 		},
 	}, func(w *World, remedy func(a, b *Site, heal func())) {

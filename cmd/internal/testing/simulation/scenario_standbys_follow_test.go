@@ -37,7 +37,7 @@ func TestAStandbyFollowsThePromotedOneFromAnyPosition(t *testing.T) {
 		a.contact().storeWork(5)
 		time.Sleep(time.Second)
 		a.killNodes()
-		b.contact().mustSubmit(http.MethodPost, plainPromotion, "")
+		b.contact().mustSubmit(http.MethodPost, forcedPromotionPath, "")
 		w.AwaitStandbys(b, c)
 		b.contact().storeWork(1)
 		c.contact().awaitWorkCount(want.kept + 1)
@@ -100,7 +100,7 @@ func TestAFormerPrimaryFollowsTheSuccessorOfItsSuccessor(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		a, b, c := threeSites(w)
 		a.killNodes()
-		b.contact().mustSubmit(http.MethodPost, plainPromotion, "")
+		b.contact().mustSubmit(http.MethodPost, forcedPromotionPath, "")
 		w.AwaitStandbys(b, c)
 		c.takeOver(b)
 		a.Start()
@@ -223,7 +223,7 @@ func replacePrimary(lost, successor *Site, clients *Traffic) {
 	time.Sleep(replyTime)
 	clients.History.LoseSite()
 	if w.Witness == nil {
-		successor.contact().mustSubmit(http.MethodPost, plainPromotion, "")
+		successor.contact().mustSubmit(http.MethodPost, forcedPromotionPath, "")
 		defer partition(w, Names(lost.Nodes), []string{"clients", "operator"})() // as the manual demands, until it is fenced
 	}
 	w.Await("site "+successor.Name+" serves", successor.contact().admitsClient)

@@ -219,6 +219,7 @@ func (s *Site) wantServed(messages int) {
 // protectAgain pairs site "a" with a new site, and checks that this takes over with all messages.
 func (d *disaster) protectAgain(messages int) {
 	d.primary.contact().storeWork(1)
+	_ = d.primary.contact().submit(http.MethodPost, removalPath, forced) // it reports absent nodes, but has revoked the keys
 	next := linkedSites{d.World, d.primary, d.addSiteOfGroups("c", 1, 1)}
 	if n := next.standby.Nodes[0]; d.Witness != nil {
 		n.Config.Witness = d.primary.contact().Config.Witness
@@ -231,7 +232,7 @@ func (d *disaster) protectAgain(messages int) {
 	}
 	next.primary.killNodes()
 	if d.Witness == nil {
-		next.standby.contact().mustSubmit(http.MethodPost, "/api/link/promote", "")
+		next.standby.contact().mustSubmit(http.MethodPost, forcedPromotionPath, "")
 	}
 	next.standby.wantServed(messages + 1)
 }

@@ -12,8 +12,8 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
-	"github.com/understudy-mq/understudy/cmd/pagecache"
 	"github.com/understudy-mq/understudy/internal/diskfault"
+	"github.com/understudy-mq/understudy/internal/testing/pagecache"
 )
 
 // The fault strikes any number of nodes, of which one may be behind. Any of them then start, several times.

@@ -12,7 +12,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/interop/checker"
+	"github.com/understudy-mq/understudy/internal/testing/checker"
 )
 
 // defaultMovePath is the API path for moving the default vhost, which begins in group 1.
@@ -165,7 +165,7 @@ func TestAPromotionDuringAVhostsMoveLeavesOneCopy(t *testing.T) {
 		n.awaitMoveStep(api.VhostMoveCleaning)
 		time.Sleep(replyTime)
 		n.PowerOff()
-		standby.awaitSubmit(http.MethodPost, "/api/link/promote", "")
+		standby.awaitSubmit(http.MethodPost, forcedPromotionPath, "")
 		w.Check(vhostMovesEnded)
 		if again := slices.ContainsFunc(p.standby.Nodes, func(n *Node) bool {
 			return n.timesLogged("step=switching") > 0

@@ -221,7 +221,7 @@ func TestAnInterruptedRestoreOfAVhostNeverLooksComplete(t *testing.T) {
 			p.awaitCaughtUp()
 			p.primary.killNodes()
 			n = p.standby.contact()
-			n.awaitSubmit(http.MethodPost, "/api/link/promote", "")
+			n.awaitSubmit(http.MethodPost, forcedPromotionPath, "")
 			w.Await("the standby admits clients", n.admitsClient)
 		}
 		n.checkIncomplete("again")

@@ -87,6 +87,7 @@ func TestAStandbyThatReturnsAfterAForcedDisableDoesNotTakeOver(t *testing.T) {
 		p.standby.killNodes()
 		p.cutLink()
 		heal := p.cutWitnessFrom(p.primary.Nodes)
+		time.Sleep(failoverBound) // confirms would begin to wait for a standby that was heard just now
 		p.primary.contact().mustSubmit(http.MethodPost, failoverPath+"disable", `{"force":true}`)
 		clients.AwaitProgress()
 		heal()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/site/witness"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // pauseBound is the longest wait for a confirm when a protected primary loses its standby.
@@ -108,21 +110,77 @@ func TestAFlappingLinkCausesNoFailoverAndFewExposures(t *testing.T) {
 	})
 }
 
-func TestAStoreThatIgnoresConditionsIsRefusedAsAWitness(t *testing.T) {
-	Run(t, 1, func(w *World) {
-		store := witness.NewMemory()
-		p := addLinkedSites(w, 1, 1, 1).withStore(http.HandlerFunc(func(response http.ResponseWriter, r *http.Request) {
-			if r.Method != http.MethodPut {
-				store.ServeHTTP(response, r)
-				return
-			}
+// unconditional returns a store that ignores the conditions of writes while the function says so.
+func unconditional(ignores func() bool) http.HandlerFunc {
+	store := witness.NewMemory()
+	return func(response http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPut && ignores() {
 			current := httptest.NewRecorder()
 			store.ServeHTTP(current, httptest.NewRequest(http.MethodGet, r.URL.Path, nil))
 			keys := make([]struct{ ModifyIndex uint64 }, 1)
 			_ = json.Unmarshal(current.Body.Bytes(), &keys) // a missing key has the index 0
 			r.URL.RawQuery = fmt.Sprint("cas=", keys[0].ModifyIndex)
-			store.ServeHTTP(response, r)
-		})).start()
+		}
+		store.ServeHTTP(response, r)
+	}
+}
+
+// reportsWitness checks that both sites soon name a fault of the witness, and do not claim to be protected.
+func (p linkedSites) reportsWitness(cause string) {
+	p.t.Helper()
+	time.Sleep(15 * time.Second)
+	for _, s := range []*Site{p.primary, p.standby} {
+		if slices.ContainsFunc(s.Nodes, (*Node).saysProtected) {
+			p.Errorf("a node still says that the pair is protected")
+		}
+		s.contact().awaitText("/api/problems", cause)
+	}
+}
+
+func TestAStoreThatBeginsToIgnoreConditionsEndsTheProtection(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		var ignores atomic.Bool
+		p := addLinkedSites(w, oneOrThree(w), oneOrThree(w), 1).withStore(unconditional(ignores.Load)).start().protect()
+		clients := p.startClients()
+		ignores.Store(true)
+		p.reportsWitness("ignores the conditions")
+		ignores.Store(false)
+		time.Sleep(time.Minute)
+		p.awaitProtection()
+		clients.finishUnbroken()
+	})
+}
+
+func TestASlowWitnessEitherCarriesThePrimaryOrEndsTheProtection(t *testing.T) {
+	runCases(t, map[string]time.Duration{"just fast enough": 720 * time.Millisecond, "too slow": 1100 * time.Millisecond},
+		func(w *World, delay time.Duration) {
+			var slow atomic.Bool
+			store := witness.NewMemory()
+			p := addLinkedSites(w, oneOrThree(w), 1, 1).withStore(http.HandlerFunc(func(response http.ResponseWriter, r *http.Request) {
+				if !slow.Load() || task.Sleep(r.Context(), delay) {
+					store.ServeHTTP(response, r)
+				}
+			})).start().protect()
+			clients := p.startClients()
+			slow.Store(true)
+			if delay > time.Second {
+				p.reportsWitness("too slow")
+				p.primary.contact().awaitSubmit(http.MethodPost, failoverPath+"enable", `{"after_seconds":5}`)
+			}
+			time.Sleep(15 * time.Second)
+			p.awaitProtection()
+			p.standby.killNodes()
+			time.Sleep(15 * time.Second)
+			clients.AwaitProgress()
+			slow.Store(false)
+			p.standby.Start()
+			clients.finishUnbroken()
+		})
+}
+
+func TestAStoreThatIgnoresConditionsIsRefusedAsAWitness(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		p := addLinkedSites(w, 1, 1, 1).withStore(unconditional(func() bool { return true })).start()
 		time.Sleep(noticeTime)
 		p.primary.contact().mustRefuse(http.MethodPost, failoverPath+"enable", "{}", "ignores the conditions")
 		if f := mustGet[api.Link](p.primary.contact(), "/api/link").Failover; f != nil {

@@ -83,7 +83,7 @@ func TestAFormerPrimaryThatIsNotFencedIsRemovedOnlyByForce(t *testing.T) {
 		p := addLinkedSites(w, 1, 1, 1).start()
 		p.primary.killNodes()
 		n := p.standby.contact()
-		n.mustSubmit(http.MethodPost, "/api/link/promote", "")
+		n.mustSubmit(http.MethodPost, forcedPromotionPath, "")
 		n.awaitText("/api/problems", api.ProblemSplitBrain)
 		n.mustRefuse(http.MethodPost, removalPath, "{}", "understudy standby unpair --force")
 		n.mustSubmit(http.MethodPost, removalPath, forced)

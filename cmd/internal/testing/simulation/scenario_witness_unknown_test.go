@@ -54,7 +54,7 @@ func TestAStandbyThatHasMissedTheEnablingOfFailoverAsksTheWitness(t *testing.T) 
 	})
 }
 
-func TestAStandbyThatKnowsFailoverToBeOffIsPromotedWithoutForce(t *testing.T) {
+func TestAStandbyRemembersThatFailoverIsOff(t *testing.T) {
 	runCases(t, map[string]func(linkedSites){
 		"never enabled": func(linkedSites) {},
 		"disabled":      linkedSites.enableAndDisableFailover,
@@ -71,7 +71,8 @@ func TestAStandbyThatKnowsFailoverToBeOffIsPromotedWithoutForce(t *testing.T) {
 		p.standby.Start()
 		n := p.standby.contact()
 		w.Await("the standby is ready", func() error { return w.Operator.Ready(n) })
-		n.mustSubmit(http.MethodPost, "/api/link/promote", "")
+		n.mustRefuse(http.MethodPost, plainPromotion, "", "since it started") // a doubt about failover would be named first
+		n.mustSubmit(http.MethodPost, forcedPromotionPath, "")
 		n.storeWork(1)
 	})
 }

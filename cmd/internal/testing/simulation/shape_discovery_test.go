@@ -15,7 +15,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/discovery"
 	"github.com/understudy-mq/understudy/cmd/internal/config/rabbitkeys"
-	"github.com/understudy-mq/understudy/cmd/pagecache"
+	"github.com/understudy-mq/understudy/internal/testing/pagecache"
 )
 
 // source is a way for nodes to find each other. It fills in the plan of one node of a site.

@@ -52,6 +52,7 @@ func AnyPair(w *World) {
 	}
 	link(w, w.Sites[0], w.Sites[1])
 	w.AwaitReady()
+	w.Sites[0].chooseAsync()
 	if automatic {
 		w.EnableFailover(w.Sites[0])
 	}
@@ -181,9 +182,12 @@ func (w *World) pairMustServe() bool {
 	case slices.ContainsFunc(primary.Site.Nodes, narrowFromStandby) && !w.hasQuorum(nil, standby.views()):
 		w.Eventf("confirms may wait for a standby that stores only some groups, because a narrow link delays its acknowledgements")
 		return false
-	case w.Witness == nil, !slices.ContainsFunc(quorums, withoutWitness):
+	case w.Witness == nil, w.sitesConnected() && w.hasQuorum(nil, standby.views()):
 		return true
-	case w.sitesConnected() && w.hasQuorum(nil, standby.views()):
+	case w.manual.Load():
+		w.Eventf("without automatic failover, confirms wait for the synchronous standby")
+		return false
+	case !slices.ContainsFunc(quorums, withoutWitness):
 		return true
 	}
 	w.Eventf("the primary lacks both the witness and the standby")

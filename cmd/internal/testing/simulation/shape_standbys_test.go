@@ -28,7 +28,7 @@ func (w *World) AddNamedSites(sizes ...int) []*Site {
 	return w.Sites
 }
 
-// StartSites starts the sites of AddNamedSites in order, so that "b" is the successor.
+// StartSites starts the sites of AddNamedSites in order, so that "b" is the successor. Without a witness, the mode is async.
 func (w *World) StartSites() {
 	for i, s := range w.Sites {
 		s.Start()
@@ -37,6 +37,7 @@ func (w *World) StartSites() {
 		}
 	}
 	w.AwaitReady()
+	w.Sites[0].chooseAsync()
 }
 
 // ChooseSynchronous makes all vhosts of this primary synchronous, and allows only the given sites as the standby.

@@ -84,6 +84,7 @@ func (s *Site) addNode() *Node {
 	n.Config.MQTT = mqttPort
 	n.Config.Admin = adminPort
 	n.Config.Peer = n.Name + peerPort
+	n.Config.PeerSecretOptional = true // proofs of a secret would slow every run down
 	n.Config.DefaultUser = user
 	n.Config.DefaultPass = password
 	for _, other := range s.world.Nodes() {

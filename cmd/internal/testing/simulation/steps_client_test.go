@@ -11,8 +11,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/interop/checker"
-	"github.com/understudy-mq/understudy/interop/load"
+	"github.com/understudy-mq/understudy/internal/testing/checker"
+	"github.com/understudy-mq/understudy/internal/testing/load"
 )
 
 var errUnconfirmed = errors.New("the message was not confirmed")
@@ -139,9 +139,9 @@ func (t *Traffic) confirmTimes(s *Site, after time.Time) (times []time.Time) {
 	began := time.Now().Add(-time.Duration(t.History.Now()))
 	for _, p := range t.History.Producers {
 		for _, a := range p.Attempts {
-			at := began.Add(time.Duration(a.FateAt))
+			at := began.Add(time.Duration(a.OutcomeAt))
 			ofSite := slices.ContainsFunc(s.Nodes, func(n *Node) bool { return strings.HasPrefix(t.URLs[a.Node], n.AMQPURL()) })
-			if a.Fate == checker.Confirmed && ofSite && at.After(after) {
+			if a.Outcome == checker.Confirmed && ofSite && at.After(after) {
 				times = append(times, at)
 			}
 		}
@@ -154,7 +154,7 @@ func (t *Traffic) confirmTimes(s *Site, after time.Time) (times []time.Time) {
 func (t *Traffic) slowestConfirm() (longest time.Duration) {
 	for _, p := range t.History.Producers {
 		for _, a := range p.Attempts {
-			longest = max(longest, time.Duration(a.FateAt-a.At))
+			longest = max(longest, time.Duration(a.OutcomeAt-a.At))
 		}
 	}
 	return longest

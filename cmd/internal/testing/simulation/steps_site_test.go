@@ -74,11 +74,19 @@ func addLinkedSites(w *World, primaryNodes, standbyNodes, groups int) linkedSite
 	return p
 }
 
-// start starts both sites, and waits until the standby has caught up.
+// chooseAsync makes this primary asynchronous, unless it has a witness.
+func (s *Site) chooseAsync() {
+	if s.Nodes[0].Config.Witness == "" {
+		s.contact().awaitSubmit(http.MethodPut, "/api/global-parameters/"+api.ModeParameter, `{"value":{"link-confirm":"async"}}`)
+	}
+}
+
+// start starts both sites, and waits until the standby has caught up. Without a witness, the mode is async.
 func (p linkedSites) start() linkedSites {
 	p.primary.Start()
 	p.standby.Start()
 	p.AwaitReady()
+	p.primary.chooseAsync()
 	p.awaitCaughtUp()
 	return p
 }

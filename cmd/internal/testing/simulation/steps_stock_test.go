@@ -15,9 +15,9 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/salvage"
 	"github.com/understudy-mq/understudy/cmd/internal/host/keyring"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
-	"github.com/understudy-mq/understudy/cmd/pagecache"
 	"github.com/understudy-mq/understudy/internal/atrest"
 	"github.com/understudy-mq/understudy/internal/diskfault"
+	"github.com/understudy-mq/understudy/internal/testing/pagecache"
 	"github.com/understudy-mq/understudy/replication"
 )
 

@@ -1,9 +1,10 @@
 package simulation
 
 import (
+	"bytes"
 	"context"
+	"io"
 	"log/slog"
-	"net/http"
 	"strings"
 	"time"
 
@@ -12,14 +13,16 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/vhostrestore"
-	"github.com/understudy-mq/understudy/cmd/pagecache"
+	"github.com/understudy-mq/understudy/internal/testing/pagecache"
 )
 
 // vhostRestore is the command "vhosts restore", on the operator's machine.
 type vhostRestore struct {
-	from      backup.Place
+	from      backup.Place // nil for the cluster's own backups
 	vhost, as string
-	at        time.Time // zero for the latest
+	replace   bool
+	planned   func(*vhostrestore.Plan) error // may be nil
+	at        time.Time                      // zero for the latest
 	// via returns the node that gets the next request. An error ends the command, as a kill would.
 	via func(path string) (*Node, error)
 }
@@ -31,6 +34,9 @@ func viaNode(n *Node) func(string) (*Node, error) {
 
 // run returns when the command ends. It may be called from any goroutine.
 func (x vhostRestore) run(ctx context.Context, w *World) (*vhostrestore.Plan, error) {
+	if x.from == nil {
+		x.from = backup.Offered{Node: offerer{x.via}}
+	}
 	list, err := backup.List(ctx, x.from)
 	if err != nil {
 		return nil, err
@@ -45,19 +51,44 @@ func (x vhostRestore) run(ctx context.Context, w *World) (*vhostrestore.Plan, er
 	}
 	scratch.Config.Data = "/scratch"
 	return vhostrestore.Run(ctx, vhostrestore.Options{
-		Vhost: x.vhost, As: x.as, Past: past, At: x.at, Scratch: scratch,
-		Post: func(_ context.Context, path string, request, response any) error {
+		Vhost: x.vhost, As: x.as, Past: past, At: x.at, Scratch: scratch, Replace: x.replace, Planned: x.planned,
+		Call: func(_ context.Context, method, path string, request, response any) error {
 			n, err := x.via(path)
 			if err != nil {
 				return err
 			}
-			err = w.Operator.Call(n, http.MethodPost, path, request, response)
+			err = w.Operator.Call(n, method, path, request, response)
 			if err != nil && strings.Contains(err.Error(), "503 Service Unavailable") {
 				return api.Unavailable{Err: err}
+			}
+			if err != nil && strings.Contains(err.Error(), "404 Not Found") {
+				return api.NotFound{Err: err}
 			}
 			return err
 		},
 	})
+}
+
+// offerer reads the cluster's own backups through its nodes.
+type offerer struct {
+	via func(path string) (*Node, error)
+}
+
+func (o offerer) BackupFiles(context.Context) (files []api.BackupFile, err error) {
+	n, err := o.via(backupPath)
+	if err == nil {
+		err = n.world.Operator.Get(n, backupPath+"/files", &files)
+	}
+	return files, err
+}
+
+func (o offerer) OpenBackupFile(_ context.Context, name string) (io.ReadCloser, error) {
+	n, err := o.via(backupPath)
+	var content []byte
+	if err == nil {
+		err = n.world.Operator.Get(n, backupPath+"/files/"+name, &content)
+	}
+	return io.NopCloser(bytes.NewReader(content)), err
 }
 
 // mustRun restores a vhost, and returns the notes of the plan as one text.

@@ -179,6 +179,7 @@ func asynchronousPair(primaryNodes int) Shape {
 	return func(w *World) {
 		ByToken(w, w.AddSite("a", primaryNodes), w.AddSite("b", 1))
 		w.AwaitReady()
+		w.Sites[0].chooseAsync()
 	}
 }
 

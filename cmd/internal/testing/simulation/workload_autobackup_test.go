@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -27,11 +28,12 @@ const (
 // backupStore is an S3 store on the simulated network.
 type backupStore struct {
 	backup.Place
-	world   *World
-	plan    api.BackupPlan // a plan that writes to the store
-	refused atomic.Value   // the HTTP method that the store refuses
-	stalls  atomic.Int32   // the number of StallBackupStore faults
-	memory  *s3mem.Backend
+	world    *World
+	plan     api.BackupPlan // a plan that writes to the store
+	refused  atomic.Value   // the HTTP method that the store refuses
+	archived atomic.Value   // a part of the names of the files that it does not hand out
+	stalls   atomic.Int32   // the number of StallBackupStore faults
+	memory   *s3mem.Backend
 
 	promises atomic.Pointer[backupPromises] // nil until watchPromises
 }
@@ -45,7 +47,8 @@ func addBackupStore(w *World) *backupStore {
 		for s.stalls.Load() > 0 && r.Context().Err() == nil {
 			time.Sleep(pollInterval)
 		}
-		if err != nil || s.refused.Load() == r.Method {
+		archived, _ := s.archived.Load().(string)
+		if err != nil || s.refused.Load() == r.Method || (archived != "" && strings.Contains(r.URL.Path, archived)) {
 			out.WriteHeader(http.StatusForbidden)
 			return
 		}

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/interop/checker"
-	"github.com/understudy-mq/understudy/interop/load"
+	"github.com/understudy-mq/understudy/internal/testing/checker"
+	"github.com/understudy-mq/understudy/internal/testing/load"
 )
 
 // progressMessages is the number of new confirms and of new deliveries that counts as progress,

@@ -14,7 +14,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/interop/checker"
+	"github.com/understudy-mq/understudy/internal/testing/checker"
 	"github.com/understudy-mq/understudy/session/resume"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/interop/load"
+	"github.com/understudy-mq/understudy/internal/testing/load"
 )
 
 // shovelled are producers in one vhost, and their consumer in another.

@@ -40,8 +40,11 @@ type program struct {
 	run              func(*program) error
 	seesOnlyConfirms bool // once its channel is set up
 	connectsOften    bool
+	declares         bool // each burst has a new exchange
 
 	*amqp.Channel
+	conn         *amqp.Connection
+	socket       net.Conn // of conn
 	ledger       *onceLedger
 	random       *rand.Rand
 	ctx          context.Context
@@ -96,7 +99,12 @@ func (a *sidecarApplication) anySidecar() listeningSidecar {
 
 func (a *sidecarApplication) startReceiver(name string, prefetch int, run func(*program) error) {
 	a.addReceiver(name)
-	p := &program{name: name, run: func(p *program) error { return cmp.Or(p.Qos(prefetch, 0, false), run(p)) }}
+	p := &program{name: name, run: func(p *program) error {
+		if err := p.Qos(prefetch, 0, false); err != nil {
+			return err
+		}
+		return run(p)
+	}}
 	a.programs = append(a.programs, p)
 	a.start(p)
 }
@@ -132,8 +140,9 @@ func (a *sidecarApplication) start(p *program) {
 
 // runOnce runs the program on one connection.
 func (p *program) runOnce(s listeningSidecar) (c connectionEnd) {
-	dial := func(_, _ string) (net.Conn, error) {
-		return p.ledger.world.Clients.DialContext(context.Background(), "unix", s.socket)
+	dial := func(_, _ string) (_ net.Conn, err error) {
+		p.socket, err = p.ledger.world.Clients.DialContext(context.Background(), "unix", s.socket)
+		return p.socket, err
 	}
 	c = connectionEnd{program: p, dialed: time.Now()}
 	conn, err := amqp.DialConfig("amqp://sidecar/"+p.ledger.name, amqp.Config{
@@ -143,6 +152,7 @@ func (p *program) runOnce(s listeningSidecar) (c connectionEnd) {
 		c.err = err
 		return c
 	}
+	p.conn = conn
 	closed := conn.NotifyClose(make(chan *amqp.Error, 1))
 	p.Channel, err = conn.Channel()
 	c.opened = time.Now()
@@ -151,7 +161,8 @@ func (p *program) runOnce(s listeningSidecar) (c connectionEnd) {
 		p.ledger.noteStart(p)
 		err = p.run(p)
 	}
-	c.err = cmp.Or(err, conn.Close())
+	closeErr := conn.Close()
+	c.err = cmp.Or(err, closeErr)
 	if why := <-closed; why != nil {
 		c.err = why
 	}

@@ -2,8 +2,10 @@ package simulation
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,6 +34,8 @@ type onceLedger struct {
 	class     string // of the vhost
 	publisher *program
 	rejects   bool // the queue has a limit
+	keeps     int  // if not 0, the queue drops all but so many of the newest messages
+	large     bool // some messages are large
 
 	mu        sync.Mutex
 	outcomes  []publishOutcome // by the message's number
@@ -60,9 +64,26 @@ type connectionEnd struct {
 	sent                  int // the number of messages before the program's restart; 0 until then
 }
 
-// onceBody returns the body of a message. Some take two frames.
-func onceBody(number int) []byte {
+// largeSizes are those of consecutive messages: above the size from which one travels in pieces, and just below it.
+var largeSizes = []int{600_000, 520_000, 525_000}
+
+// largeSize returns 0 for a small message.
+func (l *onceLedger) largeSize(number int) int {
+	const first, period = 4, 48
+	if at := number%period - first; l.large && at >= 0 && at < len(largeSizes) {
+		return largeSizes[at]
+	}
+	return 0
+}
+
+// body returns the body of a message. Some take two frames. No part of a large one equals another.
+func (l *onceLedger) body(number int) []byte {
 	word := fmt.Appendf(nil, "%d ", number)
+	if size := l.largeSize(number); size > 0 {
+		rest := make([]byte, size)
+		_, _ = rand.NewChaCha8(sha256.Sum256(word)).Read(rest) // it never fails
+		return append(word, rest...)
+	}
 	if number%16 == 15 {
 		return bytes.Repeat(word, smallFrameBytes/len(word)+1)
 	}
@@ -82,6 +103,13 @@ func (l *onceLedger) add() int {
 	l.outcomes = append(l.outcomes, mayArrive)
 	l.sent = append(l.sent, time.Now())
 	return len(l.outcomes) - 1
+}
+
+// noteEnd records that a message's last frame is sent only now.
+func (l *onceLedger) noteEnd(number int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.sent[number] = time.Now()
 }
 
 func (l *onceLedger) decide(outcome publishOutcome, numbers ...int) {
@@ -106,7 +134,7 @@ func (l *onceLedger) receive(receiver string, d amqp.Delivery) int {
 	defer l.mu.Unlock()
 	word, _, _ := strings.Cut(string(d.Body), " ")
 	number, err := strconv.Atoi(word)
-	if err != nil || !bytes.Equal(d.Body, onceBody(number)) {
+	if err != nil || !bytes.Equal(d.Body, l.body(number)) {
 		l.world.Errorf("/%s: the %s gets the damaged body %.40q", l.name, receiver, d.Body)
 	}
 	l.debugf("the %s gets %d", receiver, number)
@@ -144,7 +172,8 @@ func (l *onceLedger) missing() (numbers []int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for number, outcome := range l.outcomes {
-		if outcome == mustArrive && !l.receivers[len(l.receivers)-1].has[number] {
+		displaced := l.keeps > 0 && number < len(l.outcomes)-l.keeps
+		if outcome == mustArrive && !displaced && !l.receivers[len(l.receivers)-1].has[number] {
 			numbers = append(numbers, number)
 		}
 	}
@@ -204,6 +233,7 @@ func (l *onceLedger) problemWith(r *onceReceiver, a numberedArrival, repeated bo
 		return "again"
 	case a.redelivered && !repeated && !closed(r.name) && !l.mayHaveLostDeliveries(a.at):
 		return "as redelivered"
+	case !repeated && l.wasDroppedInLostPart(a): // it returns among the messages that are delivered again
 	case !repeated && a.number < newest && !closed(l.publisher.name) && !(promoted && l.publisher.connectsOften):
 		return fmt.Sprint("after message ", newest)
 	}
@@ -220,6 +250,12 @@ func (l *onceLedger) wasResent(a numberedArrival) bool {
 	})
 }
 
+// wasDroppedInLostPart reports whether a queue's limit may have dropped a message in a part of the log that a promotion has lost.
+func (l *onceLedger) wasDroppedInLostPart(a numberedArrival) bool {
+	displacer := a.number + l.keeps
+	return l.keeps > 0 && displacer < len(l.sent) && l.wasResent(numberedArrival{number: displacer, at: a.at})
+}
+
 // mayHaveLostDeliveries reports whether a host has lost unsynced entries before a time. The vhost then flags
 // the messages that those may have delivered.
 func (l *onceLedger) mayHaveLostDeliveries(before time.Time) bool {
@@ -231,7 +267,12 @@ func (l *onceLedger) mayHaveLostDeliveries(before time.Time) bool {
 func (c connectionEnd) isExplainedBy(x loss) bool {
 	const setupTime = time.Second
 	why, ok := errors.AsType[*amqp.Error](c.err)
-	if !ok || why.Code != amqp.ConnectionForced || !strings.Contains(why.Reason, "promoted") {
+	if !ok {
+		return false
+	}
+	cannotResume := why.Code == amqp.ConnectionForced && strings.Contains(why.Reason, "promoted")
+	cannotCommit := why.Code == amqp.PreconditionFailed && strings.Contains(why.Reason, "a failover has requeued or lost")
+	if !cannotResume && !cannotCommit {
 		return false
 	}
 	sawLostReplies := !c.program.seesOnlyConfirms || c.opened.Add(setupTime).After(x.from)

@@ -3,10 +3,14 @@ package simulation
 import (
 	"cmp"
 	"errors"
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/amqp/v091/wire"
 )
 
 const directReplies = "amq.rabbitmq.reply-to"
@@ -38,11 +42,15 @@ func SidecarChain(w *World) Clients {
 	return a
 }
 
-// SidecarFullQueue is the workload of a publisher whose queue rejects many of its messages.
+// SidecarFullQueue is the workload of a publisher whose queue rejects or drops many of its messages.
 func SidecarFullQueue(w *World) Clients {
 	a := newSidecarApplication(w, "full")
-	a.addQueue("jobs", amqp.Table{"x-single-active-consumer": true, "x-max-length": 2, "x-overflow": "reject-publish"})
-	a.rejects = true
+	const length = 2
+	overflow := Pick(a.random, []string{"reject-publish", "reject-publish", "drop-head"})
+	a.addQueue("jobs", amqp.Table{"x-single-active-consumer": true, "x-max-length": length, "x-overflow": overflow})
+	if a.rejects = overflow == "reject-publish"; !a.rejects {
+		a.keeps = length
+	}
 	a.startReceiver("consumer", 1, func(p *program) error { return p.consume("jobs", nil, acknowledgeOne) })
 	a.startPublisher(&program{name: "publisher with confirms", run: (*program).publishWithConfirms})
 	return a
@@ -74,9 +82,16 @@ func SidecarCalls(w *World) Clients {
 }
 
 func (a *sidecarApplication) startAnyPublisher() {
+	if a.large = a.random.IntN(6) == 0; a.large {
+		transacted := a.random.IntN(2) == 0
+		run := func(p *program) error { return p.publishInTurns(transacted) }
+		a.startPublisher(&program{name: "publisher of large messages", run: run, seesOnlyConfirms: !transacted})
+		return
+	}
 	a.startPublisher(Pick(a.random, []*program{
 		{name: "publisher without confirms", run: (*program).publishWithoutConfirms, seesOnlyConfirms: true},
 		{name: "publisher with confirms", run: (*program).publishWithConfirms, seesOnlyConfirms: true},
+		{name: "publisher that declares", run: (*program).publishWithConfirms, declares: true},
 		{name: "publisher with transactions", run: (*program).publishInTransactions},
 		{name: "publisher that connects for each burst", run: (*program).publishAndClose, connectsOften: true},
 	}))
@@ -118,10 +133,19 @@ func (p *program) poll(queue string) error {
 
 // sendBurst publishes a few new messages. Its confirms are nil unless the channel is in confirm mode.
 func (p *program) sendBurst(replyTo string) (numbers []int, confirms []*amqp.DeferredConfirmation, err error) {
+	exchange := ""
+	if p.declares {
+		exchange = fmt.Sprint("burst ", p.random.Uint64())
+		err := errors.Join(p.ExchangeDeclare(exchange, "fanout", true, false, false, false, nil),
+			p.QueueBind("jobs", "", exchange, false, nil))
+		if err != nil {
+			return nil, nil, err
+		}
+	}
 	for range 1 + p.random.IntN(5) {
 		number := p.ledger.add()
-		m := amqp.Publishing{DeliveryMode: amqp.Persistent, ReplyTo: replyTo, Body: onceBody(number)}
-		confirm, err := p.PublishWithDeferredConfirm("", "jobs", false, false, m)
+		m := amqp.Publishing{DeliveryMode: amqp.Persistent, ReplyTo: replyTo, Body: p.ledger.body(number)}
+		confirm, err := p.PublishWithDeferredConfirm(exchange, "jobs", false, false, m)
 		if err != nil {
 			return numbers, confirms, err
 		}
@@ -189,12 +213,80 @@ func (p *program) publishInTransactions() error {
 		if p.random.IntN(4) == 0 {
 			end, outcome = p.TxRollback, wasRolledBack
 		}
-		if err := cmp.Or(err, end()); err != nil {
+		ended := end()
+		if err := cmp.Or(err, ended); err != nil {
 			return err
 		}
 		p.ledger.decide(outcome, numbers...)
 	}
 	return nil
+}
+
+// publishInTurns sends bursts with one message on each of several channels.
+func (p *program) publishInTurns(transacted bool) error {
+	var commits []func() error // by channel, from number 2 on
+	for range 4 {
+		ch, err := p.conn.Channel()
+		commit := func() error { return nil }
+		if err == nil && transacted {
+			commit, err = ch.TxCommit, ch.Tx()
+		}
+		if err != nil {
+			return err
+		}
+		commits = append(commits, commit)
+	}
+	for p.awaitTurn() {
+		if err := p.alternate(commits); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// alternate writes the frames of a burst in random turns, and pauses between some. The messages end in their order.
+func (p *program) alternate(commits []func() error) error {
+	numbers := make([]int, len(commits))
+	frames := make([][][]byte, len(commits))
+	for i := range commits {
+		numbers[i] = p.ledger.add()
+		frames[i] = publishFrames(uint16(2+i), p.ledger.body(numbers[i]))
+	}
+	for done := 0; done < len(commits); {
+		i := done + p.random.IntN(len(commits)-done)
+		if len(frames[i]) == 1 && i > done {
+			continue
+		}
+		if len(frames[i]) == 1 {
+			p.ledger.noteEnd(numbers[i])
+		}
+		if _, err := p.socket.Write(frames[i][0]); err != nil || p.IsClosed() {
+			return cmp.Or(err, errDisconnected)
+		}
+		if frames[i] = frames[i][1:]; len(frames[i]) == 0 {
+			if err := commits[i](); err != nil {
+				return err
+			}
+			p.ledger.decide(mustArrive, numbers[i])
+			done++
+		} else if p.random.IntN(16) == 0 {
+			p.pause(time.Second)
+		}
+	}
+	return nil
+}
+
+// publishFrames returns the frames of a persistent job.
+func publishFrames(channel uint16, body []byte) [][]byte {
+	const class, persistent = 60, "\x10\x00\x02"
+	frames := [][]byte{
+		wire.AppendMethod(nil, channel, &wire.BasicPublish{RoutingKey: []byte("jobs")}),
+		wire.AppendHeader(nil, channel, class, uint64(len(body)), []byte(persistent)),
+	}
+	for part := range slices.Chunk(body, smallFrameBytes-wire.FrameOverhead) {
+		frames = append(frames, wire.AppendBody(nil, channel, part))
+	}
+	return frames
 }
 
 // call sends bursts of requests, and waits for their replies without a timeout.

@@ -52,10 +52,13 @@ type World struct {
 	successors sync.Map             // from a client address of a replaced node to that of the new one
 	target     *Site                // see Target
 	switching  atomic.Bool          // a switchover has begun, and is not known to have ended
+	manual     atomic.Bool          // the operator may have disabled automatic failover
 	dnsDelay   atomic.Int64         // the time.Duration that the nodes' lookups take
 	losses     []loss
-	vhostsMove bool // vhosts may move, so clients may need any group
-	sendBuffer int  // of the nodes' connections, in bytes; 0 is the network's default
+	vhostsMove bool     // vhosts may move, so clients may need any group
+	diskAlarms bool     // some node has had a disk alarm
+	sendBuffer int      // of the nodes' connections, in bytes; 0 is the network's default
+	wiretap    *wiretap // nil unless the nodes' writes to clients are recorded
 	cleanups   []func()
 	running    sync.WaitGroup // servers and processes, including those that have crashed
 

@@ -3,7 +3,6 @@ package surface
 import (
 	"errors"
 	"flag"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,27 +12,17 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/manual"
 )
 
-var update = flag.Bool("surface", false, "add new names to the records in "+directory)
+var update = flag.Bool("surface", false, "rewrite the records in "+directory)
 
 const directory = "cmd/internal/testing/tidy/testdata"
 
 // Check fails the test unless the record, a file of public names in tidy/testdata, holds exactly
-// the given lines. With -surface it adds the lines that the record lacks.
+// the given lines. With -surface it rewrites the record.
 func Check(t testing.TB, record string, lines []string) {
 	t.Helper()
 	if err := check(pathOf(t, record), lines, *update); err != nil {
 		t.Errorf("%s/%s: %v", directory, record, err)
 	}
-}
-
-// Read returns the lines of a file of public names in tidy/testdata.
-func Read(t testing.TB, record string) []string {
-	t.Helper()
-	lines, err := read(pathOf(t, record))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return lines
 }
 
 func pathOf(t testing.TB, record string) string {
@@ -45,32 +34,23 @@ func pathOf(t testing.TB, record string) string {
 	return path
 }
 
-func read(path string) ([]string, error) {
-	text, err := os.ReadFile(path)
-	return strings.FieldsFunc(string(text), func(r rune) bool { return r == '\n' }), err
-}
-
 func check(path string, lines []string, update bool) error {
-	recorded, err := read(path)
+	if update {
+		return os.WriteFile(path, []byte(strings.Join(Subtract(lines, nil), "\n")+"\n"), 0o644)
+	}
+	text, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
-	// An incompatible change fails even with -surface, so that the new type of a changed name is never
-	// recorded.
+	recorded := strings.FieldsFunc(string(text), func(r rune) bool { return r == '\n' })
 	if gone := Subtract(recorded, lines); len(gone) > 0 {
-		return fmt.Errorf("these names are gone or have changed, which breaks programs that use them; "+
-			"restore them (docs/develop.md, Compatibility):\n%s", strings.Join(gone, "\n"))
+		return errors.New("these names are gone or have changed; restore them, or list them in the changelog and run `make surface`:\n" +
+			strings.Join(gone, "\n"))
 	}
-	added := Subtract(lines, recorded)
-	if len(added) == 0 {
-		return nil
+	if added := Subtract(lines, recorded); len(added) > 0 {
+		return errors.New("these names are new; run `make surface` to record them:\n" + strings.Join(added, "\n"))
 	}
-	if !update {
-		return errors.New("these names are new; run `make surface` if they are to be kept in all later releases:\n" +
-			strings.Join(added, "\n"))
-	}
-	all := slices.Sorted(slices.Values(append(recorded, added...)))
-	return os.WriteFile(path, []byte(strings.Join(all, "\n")+"\n"), 0o644)
+	return nil
 }
 
 // Subtract returns the lines of a that are not in b, sorted and without duplicates.

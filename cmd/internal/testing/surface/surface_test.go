@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestARecordOnlyGrows(t *testing.T) {
+func TestARecordChangesOnlyOnRequest(t *testing.T) {
 	const recorded = "a int\nc int\n"
 	for _, c := range []struct {
 		name, lines  string
@@ -18,8 +18,8 @@ func TestARecordOnlyGrows(t *testing.T) {
 		{"added", "a int,b int,c int", false, "make surface", recorded},
 		{"added with update", "a int,c int,b int", true, "", "a int\nb int\nc int\n"},
 		{"removed", "a int", false, "c int", recorded},
-		{"removed with update", "a int", true, "c int", recorded},
-		{"changed with update", "a int,c string", true, "c int", recorded},
+		{"removed with update", "a int", true, "", "a int\n"},
+		{"changed with update", "a int,c string", true, "", "a int\nc string\n"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "record.txt")

@@ -16,7 +16,7 @@ var deletion = regexp.MustCompile(`\.(RemoveAll|DeleteRange)\(|\b(os|discard|dur
 
 // notInNote lists the directories that are not part of a node, or that the note names together.
 var notInNote = []string{
-	"cmd/internal/testing", "cmd/internal/tools", "cmd/loopback", "cmd/pagecache", "cmd/powercut", "deploy", "interop",
+	"cmd/internal/testing", "cmd/internal/tools", "internal/loopback", "internal/testing", "deploy", "interop",
 }
 
 func TestEveryPackageThatDeletesIsInTheNoteOnDiscarding(t *testing.T) {
@@ -72,7 +72,7 @@ var outsideGuard = map[string]string{
 	"cmd/understudy/support.go":                 "an unfinished support bundle",
 	"cmd/understudy/vhosts_restore.go":          "a temporary copy of a backup",
 	"link/seed.go":                              "an unfinished download",
-	"link/source":                               "snapshots that can be taken again",
+	"cmd/internal/site/standby/primary.go":      "snapshots that can be taken again",
 	"replication/faults.go":                     "a record without messages",
 	"replication/solo.go":                       "a record without messages",
 	"replication/solo_record.go":                "a record without messages",

@@ -1,5 +1,5 @@
-// Package tidy contains the tests of the repository's own rules: allowed imports, the purity of
-// core, package contracts, names and wording, and references in documents.
+// Package tidy contains the tests of the repository's own rules: the purity of core, the supported
+// API, package contracts, names and wording, and references in documents. The linter checks imports.
 //
 // Guarantees: a broken rule fails a test that names the file, the line and the rule.
 //

@@ -37,14 +37,13 @@ var pastEncryption = map[string]string{
 	"cmd/internal/host/process/system_linux.go":  "a file in memory",
 	"internal/platform/platform.go":              "token files, which are only read, and backups, which age encrypts",
 	"link/seed.go":                               "the default of an option that the node sets",
-	"link/source/seeds.go":                       "OpenSeeds, which the node does not call",
 	"replication/api.go":                         "the default of an option that the node sets",
 	"replication/log/options.go":                 "the default of an option that the node sets",
 	"replication/log/syscalls.go":                "only compares",
 }
 
 // notShipped are the directories whose code is not in the binary, beside those that end in "test".
-var notShipped = []string{"amqp/v091/wire/internal/gen", "cmd/internal/testing", "deploy", "interop"}
+var notShipped = []string{"amqp/v091/wire/internal/gen", "cmd/internal/testing", "deploy", "internal/testing", "interop"}
 
 func shipped(f file) bool {
 	return !f.test && !strings.HasSuffix(f.dir, "test") && !slices.ContainsFunc(slices.Concat(notShipped, forTests), func(dir string) bool {

@@ -5,28 +5,32 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
+	"path"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 const (
 	featureTable = "internal/feature/table.go"
-	// releasedLevels declares the newest level, and the released names of earlier ones.
-	releasedLevels = "core/entry/level.go"
+	// newestLevel declares the newest level.
+	newestLevel = "core/entry/level.go"
 )
 
 var (
-	// levelInText matches a level's number or released name in a comment or a string. The word
+	// levelInText matches a level's number in a comment or a string. The word
 	// before "level" keeps the levels of a lock order from matching.
-	levelInText = regexp.MustCompile(`(?i:\b(feature|from|below|before|at|needs?)\s+level)\s+[1-9]\b|\bLevel(Streams|Guards|Reports)\b`)
+	levelInText = regexp.MustCompile(`(?i:\b(feature|from|below|before|at|needs?)\s+level)\s+[1-9]\b`)
 	// levelValued matches the names of variables, fields and functions that hold or return a level.
 	levelValued = regexp.MustCompile(`^level$|Level$`)
 )
 
 // isProduct reports whether a file is part of the broker, and not of its tests.
 func isProduct(f file) bool {
-	return !f.test && !strings.HasSuffix(f.dir, "test") && !within(f.dir, "interop") && !within(f.dir, "cmd/internal/testing")
+	return !f.test && !strings.HasSuffix(f.dir, "test") && !within(f.dir, "interop") && !strings.Contains(f.dir, "internal/testing/")
 }
 
 func TestOnlyTheTableOfGatesNamesAFeatureLevel(t *testing.T) {
@@ -38,11 +42,40 @@ func TestOnlyTheTableOfGatesNamesAFeatureLevel(t *testing.T) {
 		addNamedNumbers(numbers[f.dir], f.ast)
 	}
 	for _, f := range allSources(t) {
-		if !isProduct(f) || f.path == featureTable || f.path == releasedLevels {
+		if !isProduct(f) || f.dir == path.Dir(featureTable) || f.path == newestLevel {
 			continue
 		}
 		for _, n := range namedLevels(f.ast, numbers[f.dir]) {
 			t.Errorf("%s: this names a feature level: use a row of %s", where(n), featureTable)
+		}
+	}
+}
+
+// gatesUpToTheFloor returns the names of the gates that are open in every group that serves.
+func gatesUpToTheFloor(t *testing.T) map[string]bool {
+	open := map[string]bool{}
+	for _, line := range linesOf(t, "internal/feature/testdata/levels.txt") {
+		number, name, _ := strings.Cut(line, " ")
+		if level, err := strconv.Atoi(number); err == nil && level <= feature.Floor {
+			open[name] = true
+		}
+	}
+	if len(open) == 0 {
+		t.Fatal("no gate is recorded")
+	}
+	return open
+}
+
+func TestOnlyTheStateMachineAsksForAGateUpToTheFloor(t *testing.T) {
+	open := gatesUpToTheFloor(t)
+	for _, f := range allSources(t) {
+		if !isProduct(f) || within(f.dir, "core") {
+			continue
+		}
+		for n := range ast.Preorder(f.ast) {
+			if e, ok := n.(*ast.SelectorExpr); ok && types.ExprString(e.X) == "feature" && open[e.Sel.Name] {
+				t.Errorf("%s: feature.%s is open wherever a client is served: delete the question and the old behaviour", where(e), e.Sel)
+			}
 		}
 	}
 }
@@ -71,7 +104,6 @@ func TestTheGateCheckFindsEveryWayToNameALevel(t *testing.T) {
 	for text, want := range map[string]int{
 		"var _ = m.header.Level >= 2":               1,
 		"var _ = 3 > set.Level(id)":                 1,
-		"var _ = x < entry.LevelGuards":             1,
 		"const n = 2\nvar _ = Attach{Level: n}":     1,
 		"func f() { level := 4 }":                   1,
 		"const moveLevel = 2":                       1,
@@ -152,8 +184,6 @@ func namedLevels(f *ast.File, numbers map[string]bool) (found []ast.Node) {
 			names = pairs(n.Lhs[0], n.Rhs[0])
 		case *ast.ValueSpec:
 			names = len(n.Values) > 0 && pairs(n.Names[0], n.Values[0])
-		case *ast.SelectorExpr:
-			names = levelInText.MatchString(n.Sel.Name)
 		case *ast.BasicLit:
 			names = levelInText.MatchString(n.Value)
 		}

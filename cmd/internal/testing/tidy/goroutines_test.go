@@ -38,7 +38,7 @@ var unguarded = map[string]string{
 	"cmd/internal/node.Stop":              "the process is ending",
 	"cmd/internal/cluster/occupancy.call": "the loop only calls the function given to newRoll, which is guarded",
 	"replication.run":                     "a panic in raft or in the log's upkeep ends the process; the applier guards the machine",
-	"cmd/internal/monitor/tracing.begin":  "the loop only calls sendBatch, which is guarded",
+	"cmd/internal/monitor/tracing.Stop":   "it only cancels a context",
 	"replication.runGroup":                "likewise, for one group",
 	"replication.arm":                     "the timer sets flags and wakes the group",
 	"session.attached":                    "it only submits a command that is encoded already",

@@ -18,6 +18,7 @@ var (
 	topFolders = []string{"amqp", "cmd", "core", "deploy", "docs", "internal", "interop", "link", "replication", "session"}
 	topFiles   = []string{
 		"go.mod", "go.sum", "Makefile", "README.md", "LICENSE", "SECURITY.md", "CONTRIBUTING.md", "CHANGELOG.md", ".gitignore",
+		".python-version",
 	}
 )
 

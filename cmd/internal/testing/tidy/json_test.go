@@ -84,6 +84,9 @@ func jsonType(t types.Type) (string, types.Type) {
 	}
 	named, _ := types.Unalias(t).(*types.Named)
 	if named != nil && (hasMethod(named, "MarshalJSON") || hasMethod(named, "MarshalText")) {
+		if alias, ok := t.(*types.Alias); ok && alias.Obj().Pkg().Path() == "encoding/json" { // the name that the field has
+			return alias.Obj().Name(), t
+		}
 		return named.Obj().Name(), t
 	}
 	switch u := t.Underlying().(type) {

@@ -11,7 +11,7 @@ import (
 // usesNewestLevel lists the files that may name entry.Level, each with its reason.
 var usesNewestLevel = map[string]string{
 	"cmd/internal/admin/definitions/split.go":      "the parts of a file have entries that were converted to the program's level",
-	"cmd/internal/admin/management/definitions.go": "an export names the program's level; an import lowers it to the cluster's",
+	"cmd/internal/admin/management/definitions.go": "an export names the program's level",
 	"cmd/internal/node/node.go":                    "the level that the node reads",
 	"cmd/internal/tools/vhostrestore/plan.go":      "an export names the program's level",
 	"cmd/understudy/offline.go":                    "the level that the offline commands read",

@@ -174,3 +174,5 @@ func TestAValueInTheTableIsComparedWithItsUnit(t *testing.T) {
 
 // areaPrefix matches the part of a package's path that the lists of constants omit.
 var areaPrefix = regexp.MustCompile(`^cmd/internal/(\w+/)?`)
+
+func shortPath(p *types.Package) string { return strings.TrimPrefix(p.Path(), modulePath+"/") }

@@ -111,8 +111,8 @@ func TestNoHandWrittenLineExceeds140Columns(t *testing.T) {
 	}
 }
 
-// In interop, a new test suite goes below clients, faults, product or rabbitmq. The other nine
-// directories are released packages; new libraries go below internal.
+// In interop, a new test suite goes below clients, faults, product or rabbitmq. A new rig goes
+// below internal.
 func TestInteropIsSortedByKind(t *testing.T) {
 	entries, err := os.ReadDir(filepath.Join(rootDir, "interop"))
 	if err != nil {
@@ -124,7 +124,7 @@ func TestInteropIsSortedByKind(t *testing.T) {
 			got = append(got, e.Name())
 		}
 	}
-	want := strings.Fields("bench checker clients differential faults harness internal load product programs rabbitmq rawclient rawlink upgrade")
+	want := strings.Fields("bench clients differential faults internal product rabbitmq upgrade")
 	if !slices.Equal(got, want) {
 		t.Errorf("directories of interop: %v, want %v", got, want)
 	}

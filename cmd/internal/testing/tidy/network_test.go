@@ -14,10 +14,11 @@ import (
 // pastPlatform lists the files and directories of a node that use the operating system's network
 // directly, each with its reason. The simulation cannot run that code.
 var pastPlatform = map[string]string{
-	"internal/platform/system.go":  "it is the operating system's network",
-	"cmd/internal/bridge/guard.go": "the defaults of the command line; a node calls Guard.UseNetwork",
-	"cmd/internal/access/identity": "identity providers and LDAP servers are not simulated",
-	"cmd/internal/monitor/tracing": "trace collectors are not simulated",
+	"internal/platform/system.go":        "it is the operating system's network",
+	"cmd/internal/bridge/guard.go":       "the defaults of the command line; a node calls Guard.UseNetwork",
+	"cmd/internal/bridge/uri_command.go": "only the command line uses it",
+	"cmd/internal/access/identity":       "identity providers and LDAP servers are not simulated",
+	"cmd/internal/monitor/tracing":       "trace collectors are not simulated",
 }
 
 // systemNetwork matches the names, by import path, that reach the operating system's network.

@@ -20,7 +20,7 @@ var unboundedCompilers = map[string]string{
 
 func TestAUsersPatternIsCompiledOnlyWithItsSizeCheck(t *testing.T) {
 	for _, f := range allSources(t) {
-		if f.test || within(f.dir, "interop") || strings.HasPrefix(f.dir, "cmd/internal/testing") {
+		if f.test || within(f.dir, "interop") || strings.Contains(f.dir, "internal/testing/") {
 			continue
 		}
 		call := unboundedCompile.FindString(f.text)

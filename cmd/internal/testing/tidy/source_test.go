@@ -75,3 +75,21 @@ func allSources(t *testing.T) []file {
 }
 
 func where(n ast.Node) token.Position { return fset.Position(n.Pos()) }
+
+func within(path, folder string) bool { return path == folder || strings.HasPrefix(path, folder+"/") }
+
+// forTests lists the packages of internal that only help tests.
+var forTests = []string{
+	"internal/diskfault", "internal/loopback", "internal/spans", "internal/stomptest", "internal/testing/checker",
+	"internal/testing/golden", "internal/testing/load", "internal/testing/pagecache", "internal/testing/powercut",
+}
+
+// areaOf returns the area of a directory, or "" if the directory is outside cmd/internal.
+func areaOf(dir string) string {
+	rest, inside := strings.CutPrefix(dir, "cmd/internal/")
+	if !inside {
+		return ""
+	}
+	area, _, _ := strings.Cut(rest, "/")
+	return area
+}

@@ -31,3 +31,15 @@ func Overlay() (string, error) {
 	path, err := Output(Go(), "run", "./cmd/internal/testing/overlay")
 	return strings.TrimSpace(path), err
 }
+
+// verdict is the script that gotestsum runs after the tests.
+const verdict = `[ $TESTS_SKIPPED = 0 ] || { echo a test was skipped; exit 1; }; [ $TESTS_TOTAL != 0 ] || { echo no test ran; exit 1; }`
+
+// Test returns the command that runs `go test` with args, and prints the results in a format of
+// gotestsum. The command also fails if a test is skipped, or none runs.
+func Test(format string, args ...string) []string {
+	return append([]string{
+		Go(), "tool", "gotestsum", "--format=" + format, "--format-hide-empty-pkg", "--format-icons=text",
+		"--post-run-command=sh -c '" + verdict + "'", "--raw-command", "--", Go(), "test", "-json",
+	}, args...)
+}

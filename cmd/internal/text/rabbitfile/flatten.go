@@ -101,7 +101,7 @@ func (f flattener) flatten(key string, t term) {
 		}
 	case key == classicNodes && t.kind == tuple:
 		f.flatten(key, t.items[0])
-	case strings.HasPrefix(key, "auth_ldap.queries.") || key == "shovel.shovels" || key == "default_consumer_prefetch":
+	case strings.HasPrefix(key, "auth_ldap.queries.") || key == "shovel.shovels":
 		f.put(key, "...", t) // reported once, not for each part
 	case strings.HasSuffix(key, ".ip") || key == peerInterface:
 		f.put(key, hostOf(t), t)

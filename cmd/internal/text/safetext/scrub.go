@@ -19,10 +19,12 @@ const secretBytesMin = 8
 // ordinaryWords are longer passwords that hiding would reveal in the same way.
 var ordinaryWords = []string{"understudy", "rabbitmq", "password", "localhost"}
 
+const hostPattern = `(\[[\w:.%]+\]|[\w.-]*)`
+
 var (
 	nextURL   = regexp.MustCompile(`,([a-z][\w+]*://)`)
 	urlRest   = regexp.MustCompile(`://\S*[^\s,.:;"')]`)
-	urlHost   = regexp.MustCompile(`^(\[[\w:.%]+\]|[\w.-]*)(:\d{1,5})?$`)
+	urlHost   = regexp.MustCompile(`^` + hostPattern + `(:\d{1,5}(,` + hostPattern + `:\d{1,5})*)?$`)
 	openQuote = regexp.MustCompile(`\S*?("|\B')`) // matches an opening quote, and the part of its word before it
 	// opaque matches USER:PASSWORD@, JSON Web Tokens, PEM blocks, long runs of Base64 or hex, and
 	// printed byte slices.

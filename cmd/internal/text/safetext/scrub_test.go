@@ -26,6 +26,7 @@ func TestASecretIsRemovedFromEveryPlaceInASentence(t *testing.T) {
 func TestScrubbingKeepsTheExplanation(t *testing.T) {
 	s := NewScrubber([]string{"s3cret/value", "guest", "understudy"})
 	for text, want := range map[string]string{
+		"etcd://a:1,[::1]:2/mq":                              "etcd://a:1,[::1]:2/***",
 		"dial amqp://u:p@h:1/v: refused":                     "dial amqp://h:1/***: refused",
 		"the node's queue 'q' is full":                       "the node's queue *** is full",
 		"guest on understudy@1":                              "guest on understudy@1",

@@ -23,10 +23,10 @@ const (
 	wanted
 )
 
-// chooseNode replaces a list of URLs with commas in c.URL by one. It prefers the first node that serves clients, or the
+// ChooseNode replaces a list of URLs with commas in c.URL by one. It prefers the first node that serves clients, or the
 // first of a standby if c.AtStandby is set, and then one that responds. All requests of a command then reach that node,
 // so no change is repeated at another.
-func (c *Client) chooseNode(ctx context.Context) error {
+func (c *Client) ChooseNode(ctx context.Context) error {
 	if !strings.Contains(c.URL, ",") {
 		return nil
 	}

@@ -52,7 +52,7 @@ func TestAllNodesAreAskedAtOnceAndTheirOrderDecides(t *testing.T) {
 	last := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { asked() }))
 	defer last.Close()
 	c := Client{URL: first.URL + "," + last.URL, User: "a:b"}
-	if err := c.chooseNode(t.Context()); err != nil || c.URL != first.URL {
+	if err := c.ChooseNode(t.Context()); err != nil || c.URL != first.URL {
 		t.Errorf("chose %s (error: %v), want %s", c.URL, err, first.URL)
 	}
 }

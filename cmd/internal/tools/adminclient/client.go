@@ -45,7 +45,8 @@ type Client struct {
 func (c *Client) Do(method, path string, body any) ([]byte, error) {
 	ctx, stop := console.Interruptible(context.Background())
 	defer stop()
-	defer c.Status.Start(func() string { return cmp.Or(c.Activity, "waiting for "+c.URL) })()
+	probe := Client{URL: c.URL, User: c.User, CA: c.CA, Timeout: time.Second, Pinned: true, web: c.web}
+	defer c.Status.Start(func() string { return cmp.Or(c.Activity, "waiting for "+probe.URL) + probe.hindrance(ctx) })()
 	text, err := c.Ask(ctx, method, path, body)
 	if err != nil && ctx.Err() != nil {
 		return nil, fmt.Errorf("interrupted: the request to %s may still take effect; check before repeating it", c.URL)
@@ -53,11 +54,19 @@ func (c *Client) Do(method, path string, body any) ([]byte, error) {
 	return text, err
 }
 
+// hindrance returns the reason why the node is not ready, as an addition to a line of progress, or "".
+func (c *Client) hindrance(ctx context.Context) string {
+	if _, err := c.Ask(ctx, http.MethodGet, HealthPath("ready"), nil); errors.As(err, new(api.Unavailable)) {
+		return " (" + err.Error() + ")"
+	}
+	return ""
+}
+
 // Ask sends a request, and returns the body of a successful response. A []byte is sent unchanged,
 // and any other body as JSON. An error has the node's reason, and is an api.Unavailable for status
 // 503 and an api.NotFound for 404.
 func (c *Client) Ask(ctx context.Context, method, path string, body any) ([]byte, error) {
-	if err := c.chooseNode(ctx); err != nil {
+	if err := c.ChooseNode(ctx); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.Timeout, callTimeout))

@@ -15,21 +15,14 @@ import (
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
-// Verdict returns the cluster's health as the node sees it. An older release without /api/status
-// lists problems but misses some outages, so its empty list gives the verdict "unknown".
+// Verdict returns the cluster's health as the node sees it.
 func (c *Client) Verdict() (s api.Status, err error) {
-	var problems []api.Problem
-	if err := c.Fetch("/api/problems", &problems); err != nil { // also fails for a user who may not monitor
+	// This request fails for a user who may not monitor, whose status would lack the problems.
+	if _, err := c.Get("/api/problems"); err != nil {
 		return s, err
 	}
-	if err := c.Fetch("/api/status", &s); err != nil {
-		s = api.Status{Verdict: api.VerdictUnknown, Problems: problems}
-		s.Unknown = []string{"The node lists no problem, but gives no verdict, as older releases do: " + err.Error()}
-		if len(problems) > 0 {
-			s.Verdict = problems[0].Severity
-		}
-	}
-	return s, nil
+	err = c.Fetch("/api/status", &s)
+	return s, err
 }
 
 const (

@@ -52,7 +52,7 @@ func (c *Client) MoveMessages(path string, x api.Move, dry bool, advanced func(*
 	for {
 		text, err := c.Do(http.MethodPost, path, x)
 		if err != nil && total.Messages > 0 {
-			return total, fmt.Errorf("%d messages were moved; run the command again for the rest: %w", total.Messages, err)
+			return total, fmt.Errorf("at least %d messages were moved; run the command again for the rest: %w", total.Messages, err)
 		}
 		if err != nil {
 			return total, err
@@ -66,6 +66,7 @@ func (c *Client) MoveMessages(path string, x api.Move, dry bool, advanced func(*
 			return total, nil
 		}
 		x.Until = part.Until
+		x.Preview = part.Preview
 		advanced(&total)
 	}
 }
@@ -75,6 +76,8 @@ func addMoved(total *api.Moved, part api.Moved) {
 	total.Messages += part.Messages
 	total.More = part.More
 	total.Until = part.Until
+	total.Preview = part.Preview
+	total.Total = max(part.Total, total.Messages)
 	for i := range total.Queues {
 		total.Queues[i].Left = 0 // only the last response counts
 	}

@@ -23,6 +23,9 @@ func historyPath(vhost string) string { return "/api/message-history/" + url.Pat
 
 func searchQuery(s api.MessageSearch) string {
 	query := url.Values{"progress": {"true"}, "bodies": {strconv.FormatBool(s.Bodies)}, "limit": {strconv.Itoa(s.Limit)}}
+	if s.Destinations {
+		query.Set("destinations", "true")
+	}
 	for name, text := range s.Texts() {
 		if *text != "" {
 			query.Set(name, *text)
@@ -95,6 +98,7 @@ func (c *Client) Republish(vhost string, x api.Republish, sum *api.Republished, 
 			return err
 		}
 		x.Refs = x.Refs[done.Count:]
+		x.Destinations = x.Destinations[min(done.Count, len(x.Destinations)):]
 		x.Former = x.Former[min(done.Count, len(x.Former)):]
 		if x.Records != nil {
 			x.Records = x.Records[done.Count:]
@@ -122,6 +126,7 @@ func firstRequest(x api.Republish) api.Republish {
 			break
 		}
 	}
+	x.Destinations = x.Destinations[:min(len(x.Destinations), len(x.Refs))]
 	x.Former = x.Former[:min(len(x.Former), len(x.Records))]
 	return x
 }

@@ -133,7 +133,10 @@ func (c *Client) AwaitMove(m api.NewMove) (api.Group, error) {
 	err := c.Await(func() (string, error) {
 		var p api.Placement
 		var rows []api.Group
-		if err := cmp.Or(c.Fetch(PlacementPath, &p), c.Fetch("/api/groups", &rows)); err != nil {
+		if err := c.Fetch(PlacementPath, &p); err != nil {
+			return "", err
+		}
+		if err := c.Fetch("/api/groups", &rows); err != nil {
 			return "", err
 		}
 		for _, running := range p.Moves {

@@ -86,11 +86,15 @@ func (c *Client) DeleteRetained(vhost string, x api.RetainedSelection, dry bool)
 	all := strconv.FormatBool(x.Topic+x.Filter == "")
 	err = c.repeat(verb, "retained message", func(ctx context.Context) (int, bool, error) {
 		var part api.RetainedDeletion
-		err := c.askFor(ctx, http.MethodDelete, RetainedPath(vhost, "", x, "all", all, "dry-run", strconv.FormatBool(dry)), &part)
+		path := RetainedPath(vhost, "", x, "all", all, "dry-run", strconv.FormatBool(dry), "preview", x.Preview)
+		err := c.askFor(ctx, http.MethodDelete, path, &part)
 		total.Messages += part.Messages
 		total.PayloadBytes += part.PayloadBytes
 		total.Forbidden += part.Forbidden
 		total.Why = cmp.Or(total.Why, part.Why)
+		total.Total = max(part.Total, total.Messages)
+		total.Preview = part.Preview
+		x.Preview = part.Preview
 		x.After = part.Next
 		return total.Messages, part.Next == "", err
 	})

@@ -5,7 +5,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"os"
 	"sync/atomic"
@@ -14,14 +13,12 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
-const (
-	dialTimeout = 10 * time.Second
-	// ConfirmTimeout limits the wait for a publisher confirm, and for each write to the socket.
-	ConfirmTimeout = 30 * time.Second
-)
+// ConfirmTimeout limits the wait for a publisher confirm, and for each write to the socket.
+const ConfirmTimeout = 30 * time.Second
 
 // ErrUnconfirmed reports that a publisher has waited for ConfirmTimeout.
 var ErrUnconfirmed = fmt.Errorf("not confirmed within %v", ConfirmTimeout)
@@ -34,20 +31,17 @@ type Connection struct {
 
 // Dial connects to a broker. Its error names the remedy.
 func Dial(url string, config amqp.Config) (*Connection, error) {
-	if _, err := amqp.ParseURI(url); err != nil {
-		return nil, console.Usagef("--amqp-url: expected amqp://USER:PASSWORD@HOST:PORT/VHOST, with special characters percent-encoded")
+	address, err := bridge.Configure(url, &config)
+	if err != nil {
+		return nil, console.Usagef("--amqp-url: %w", err)
 	}
 	dial := config.Dial
-	if dial == nil {
-		dial = amqp.DefaultDial(dialTimeout)
-	}
 	c := &Connection{}
 	config.Dial = func(network, address string) (_ net.Conn, err error) {
 		c.socket.Conn, err = dial(network, address)
 		return &c.socket, err
 	}
-	var err error
-	if c.Connection, err = amqp.DialConfig(url, config); err != nil {
+	if c.Connection, err = amqp.DialConfig(address, config); err != nil {
 		return nil, fmt.Errorf("cannot connect: %w (%s)", plain(err), adviceFor(err))
 	}
 	return c, nil
@@ -94,12 +88,10 @@ func adviceFor(err error) string {
 		return "run understudy problems for the cause, or use another node in --amqp-url"
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return "pass the broker's CA certificate with --amqp-ca"
-	case errors.As(err, new(*tls.CertificateVerificationError)):
+	case errors.As(err, new(x509.HostnameError)), errors.As(err, new(x509.CertificateInvalidError)):
 		return "the broker's certificate must be valid now, and name the host in --amqp-url"
 	case errors.As(err, new(tls.RecordHeaderError)):
 		return "this port does not use TLS: check the port in --amqp-url"
-	case errors.As(err, new(*fs.PathError)):
-		return "check the path of the certificate file"
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "is the node running? Use --amqp-url or understudy context set for another address"
 	}

@@ -78,7 +78,7 @@ func Write(ctx context.Context, out io.Writer, o Options) (Contents, error) {
 	list, err := json.MarshalIndent(a.contents, "", "  ")
 	a.addFile("contents.json", list)
 	a.addFile("contents.txt", []byte(a.contents.Text()))
-	return a.contents, cmp.Or(err, a.err, a.tar.Close(), compressed.Close())
+	return a.contents, errors.Join(err, a.err, a.tar.Close(), compressed.Close())
 }
 
 // fetch returns a node's report by the first route that works.

@@ -1,6 +1,7 @@
 package contexts
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -117,11 +118,11 @@ func (f *File) Save() error {
 	return nil
 }
 
-// Broker returns the context's AMQP URL with its login and CA.
-func (c Context) Broker() (string, error) {
+// Broker returns the context's AMQP URL with its login and CA. It returns a malformed URL as it is.
+func (c Context) Broker() string {
 	u, err := url.Parse(c.AMQPURL)
-	if err != nil || u.Host == "" {
-		return "", errors.New("no AMQP address is saved: run understudy context set again, with --amqp-url")
+	if err != nil {
+		return c.AMQPURL
 	}
 	user, password, _ := strings.Cut(c.User, ":")
 	u.User = url.UserPassword(user, password)
@@ -129,5 +130,55 @@ func (c Context) Broker() (string, error) {
 		query.Set("cacertfile", c.AMQPCA)
 		u.RawQuery = query.Encode()
 	}
-	return u.String(), nil
+	return u.String()
+}
+
+// The variables that name a cluster in place of a context.
+const (
+	adminVariable = "UNDERSTUDY_ADMIN_URL"
+	amqpVariable  = "UNDERSTUDY_AMQP_URL"
+	caVariable    = "UNDERSTUDY_ADMIN_CA"
+	userVariable  = "UNDERSTUDY_USER"
+)
+
+// InEnvironment returns the admin port that the variables name, as those of operator.env do. Its AdminURL
+// is "" if they name none.
+func InEnvironment(getenv func(string) string) Context {
+	ca := getenv(caVariable)
+	return Context{AdminURL: getenv(adminVariable), AdminCA: ca, AMQPCA: ca, User: cmp.Or(getenv(userVariable), "guest:guest")}
+}
+
+// Overriding returns the name of a variable that turns the current context off, or "".
+func Overriding(getenv func(string) string) string {
+	for _, variable := range []string{adminVariable, amqpVariable} {
+		if getenv(variable) != "" {
+			return variable
+		}
+	}
+	return ""
+}
+
+// Named returns a saved context.
+func Named(name string) (Context, error) {
+	f, err := Load()
+	if err != nil {
+		return Context{}, err
+	}
+	return f.Get(name)
+}
+
+// Current returns the current context, with the login and the CA of the variables if they are set. name
+// is "" if there is none, or if a variable overrides it.
+func Current(getenv func(string) string) (name string, c Context, err error) {
+	if Overriding(getenv) != "" {
+		return "", c, nil
+	}
+	f, err := Load()
+	if err != nil || f.Current == "" {
+		return "", c, err
+	}
+	c, err = f.Get(f.Current)
+	c.User = cmp.Or(getenv(userVariable), c.User)
+	c.AdminCA = cmp.Or(getenv(caVariable), c.AdminCA)
+	return f.Current, c, err
 }

@@ -181,7 +181,10 @@ func (c *call) filled() error {
 // checkRunning returns a command that prints the text if the node runs and has its data.
 func checkRunning(text string) func(*call) error {
 	return func(c *call) error {
-		err := cmp.Or(c.running(), c.filled())
+		err := c.running()
+		if err == nil {
+			err = c.filled()
+		}
 		if err == nil {
 			c.say(c.expand(text))
 		}
@@ -243,7 +246,8 @@ func checkConnectivity(c *call) error {
 	list = slices.DeleteFunc(list, func(l listener) bool { return l.Protocol == "clustering" || l.Protocol == "link" })
 	slices.SortFunc(list, func(a, b listener) int { return a.Port - b.Port })
 	for _, l := range list {
-		address := net.JoinHostPort(cmp.Or(c.flags["address"], c.hostOf(l)), strconv.Itoa(l.Port))
+		host := c.hostOf(l)
+		address := net.JoinHostPort(cmp.Or(c.flags["address"], host), strconv.Itoa(l.Port))
 		if !c.isJSON() {
 			c.println("Will connect to " + address)
 		}

@@ -68,7 +68,8 @@ func joinCluster(c *call) error {
 		return err
 	}
 	refused := requestJoin(c)
-	return cmp.Or(refused, startApp(c))
+	started := startApp(c)
+	return cmp.Or(refused, started)
 }
 
 func requestJoin(c *call) error {

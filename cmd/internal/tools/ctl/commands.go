@@ -157,6 +157,7 @@ const commonHelp = `Flags of every command, in any position:
   -t, --timeout SECONDS  give up after this time, with exit code 75
   -n, --node NODE        fail unless this is the node: rabbit, rabbit@HOST or understudy@ID
   --data DIR             the node's data directory
+  --context NAME         a saved context; "understudy ctl" uses the current one by default
 
 The node's user and root need no password: the command uses the socket in the data directory. That
 is --data, UNDERSTUDY_DATA, the one in the file UNDERSTUDY_CONFIG, ./understudy-data or the one in

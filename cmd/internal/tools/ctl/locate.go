@@ -22,6 +22,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/contexts"
 	"github.com/understudy-mq/understudy/internal/platform"
 )
 
@@ -31,21 +33,62 @@ const (
 	packagedConfig = "/etc/understudy/understudy.yaml"
 )
 
-// remote returns the URL of the admin port, or "" if the command uses the data directory's socket.
-func (c *call) remote() string {
-	if c.flags["data"] != "" {
-		return ""
+// oneNodeCommands stop or change the node that answers, or decide whether it may be stopped. They must
+// not reach one that the caller has not named.
+var oneNodeCommands = strings.Fields("join_cluster reset force_reset stop_app start_app stop shutdown drain revive set_log_level " +
+	"set_vm_memory_high_watermark set_disk_free_limit await_online_quorum_plus_one await_online_synchronized_mirror " +
+	"check_if_node_is_quorum_critical check_if_node_is_mirror_sync_critical")
+
+// locate finds the cluster's admin ports in the flags, the variables or the current context.
+func (c *call) locate() (err error) {
+	oneNode := slices.Contains(oneNodeCommands, c.command.name())
+	local := c.Getenv("UNDERSTUDY_DATA")+c.Getenv("UNDERSTUDY_CONFIG") != ""
+	switch name, chosen := c.flags["context"]; {
+	case chosen && c.flags["data"] != "":
+		return c.misuse("give either --context or --data")
+	case chosen:
+		c.cluster, err = contexts.Named(name)
+	case c.flags["data"] != "":
+	case c.Getenv(urlVariable) != "":
+		c.cluster = contexts.InEnvironment(c.Getenv)
+	case c.UsesContext && !oneNode && !local:
+		_, c.cluster, err = contexts.Current(c.Getenv)
 	}
-	return strings.TrimRight(c.Getenv(urlVariable), "/")
+	if err != nil {
+		return fail(exitUsage, "%v", err)
+	}
+	_, host, _ := strings.Cut(c.flags["node"], "@")
+	for address := range strings.SplitSeq(c.cluster.AdminURL, ",") {
+		if u, err := url.Parse(strings.TrimSpace(address)); err == nil && host != "" && sameHost(u.Hostname(), host) {
+			c.cluster.AdminURL = u.String()
+			break
+		}
+	}
+	if oneNode && strings.Contains(c.cluster.AdminURL, ",") {
+		return fail(exitUsage, "This command is about one node, and several URLs are given: choose one with -n rabbit@HOST")
+	}
+	return nil
 }
 
+// remote returns the URL of the admin port, or "" if the command uses the data directory's socket. Until
+// the first request it may be a list.
+func (c *call) remote() string { return strings.TrimRight(c.cluster.AdminURL, "/") }
+
 func (c *call) newRequest(method, path string, body io.Reader) (r *http.Request, err error) {
+	chooser := adminclient.Client{URL: c.cluster.AdminURL, User: c.cluster.User, CA: c.cluster.AdminCA}
+	if err := chooser.ChooseNode(c.ctx); err != nil {
+		return nil, c.unreachable(err)
+	}
+	c.cluster.AdminURL = chooser.URL
 	base := c.remote()
 	if c.web == nil && base == "" {
 		c.web = &http.Client{Transport: &http.Transport{DialContext: c.dial}}
 	} else if c.web == nil {
-		if c.web, err = certs.Web(c.Getenv("UNDERSTUDY_ADMIN_CA")); err != nil {
+		if c.web, err = certs.Web(c.cluster.AdminCA); err != nil {
 			return nil, fail(exitUsage, "UNDERSTUDY_ADMIN_CA: %v", err)
+		}
+		if c.flags["context"] != "" || c.Getenv(urlVariable) == "" { // a saved login must reach no other URL
+			c.web.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 		}
 	}
 	r, err = http.NewRequestWithContext(c.ctx, method, cmp.Or(base, "http://localhost")+path, body)
@@ -53,7 +96,7 @@ func (c *call) newRequest(method, path string, body io.Reader) (r *http.Request,
 		return nil, fail(exitUsage, "%s is not http://HOST:PORT", urlVariable)
 	}
 	if base != "" {
-		user, password, _ := strings.Cut(cmp.Or(c.Getenv(userVariable), "guest:guest"), ":")
+		user, password, _ := strings.Cut(c.cluster.User, ":")
 		r.SetBasicAuth(user, password)
 	}
 	return r, nil
@@ -83,7 +126,10 @@ func (c *call) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 
 // dataDirectory returns the directory of the node that the caller means.
 func (c *call) dataDirectory() (string, error) {
-	if dir := cmp.Or(c.flags["data"], c.dataInEnvironment()); dir != "" {
+	if dir := c.flags["data"]; dir != "" {
+		return dir, nil
+	}
+	if dir := c.dataInEnvironment(); dir != "" {
 		return dir, nil
 	}
 	file := c.Getenv("UNDERSTUDY_CONFIG")
@@ -111,7 +157,10 @@ func (c *call) dataDirectory() (string, error) {
 // put the data into the directory that RabbitMQ's variables name.
 func (c *call) dataInEnvironment() string {
 	dir := c.Getenv("UNDERSTUDY_DATA")
-	volume := cmp.Or(c.Getenv("RABBITMQ_MNESIA_DIR"), c.Getenv("RABBITMQ_MNESIA_BASE"))
+	volume := c.Getenv("RABBITMQ_MNESIA_DIR")
+	if volume == "" {
+		volume = c.Getenv("RABBITMQ_MNESIA_BASE")
+	}
 	if _, err := os.Stat(dir); dir == "" || volume == "" || !errors.Is(err, os.ErrNotExist) {
 		return dir
 	}

@@ -37,7 +37,10 @@ func (c *call) selectNode() error {
 	if !isCheck || host == "" {
 		return nil
 	}
-	secret := cmp.Or(c.flags["erlang-cookie"], config.FindCookie(c.Getenv))
+	secret := c.flags["erlang-cookie"]
+	if secret == "" {
+		secret = config.FindCookie(c.Getenv)
+	}
 	if secret == "" {
 		return errors.New("unable to perform an operation on node '" + c.flags["node"] + "' without its cookie: " +
 			"give --erlang-cookie, or set " + urlVariable + " to its admin port")

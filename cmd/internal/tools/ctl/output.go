@@ -3,6 +3,7 @@ package ctl
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -60,7 +61,7 @@ func (c *call) table(columns []string, rows []object, streamed bool) {
 	default:
 		if format == "pretty_table" {
 			aligned := tabwriter.NewWriter(c.Stdout, 0, 0, 2, ' ', 0)
-			defer func() { c.broken = cmp.Or(c.broken, aligned.Flush()) }()
+			defer func() { c.broken = errors.Join(c.broken, aligned.Flush()) }()
 			c.Stdout = aligned
 		}
 		c.textTable(columns, rows, !c.on("silent") && c.flags["table-headers"] != "false", "\t", func(cell string) string { return cell })

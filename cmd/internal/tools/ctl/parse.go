@@ -10,7 +10,8 @@ import (
 
 // CommonUsage has the flags of every command. Those about Erlang's distribution have no effect.
 const CommonUsage = "[-n/--node NODE] [-p/--vhost VHOST] [-t/--timeout N] [-q/--quiet] [-s/--silent] [--formatter FORMAT] " +
-	"[--table-headers] [--dry-run] [-?/--help] [--version] [--data DIR] [-l/--longnames] [--erlang-cookie COOKIE] [--print-stacktrace]"
+	"[--table-headers] [--dry-run] [-?/--help] [--version] [--data DIR] [--context NAME] [-l/--longnames] " +
+	"[--erlang-cookie COOKIE] [--print-stacktrace]"
 
 // option is a flag. Its value is "" for a switch and "N" for an integer.
 type option struct{ short, long, value string }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/contexts"
 )
 
 // Tools are the names of RabbitMQ's programs that Run stands in for.
@@ -23,6 +24,8 @@ type Process struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 	Getenv         func(name string) string
+	// UsesContext applies the current context. RabbitMQ's own names do not, because scripts expect the local node.
+	UsesContext bool
 }
 
 // RabbitMQ's exit codes, which are those of sysexits.h.
@@ -55,6 +58,7 @@ type call struct {
 	args        []string
 	flags       map[string]string // by long name; a switch is "true" or "false"
 	node        string            // the node's name, once it has answered
+	cluster     contexts.Context  // its AdminURL is "" for the data directory's socket
 	web         *http.Client
 	otherHost   string // the host of the node that is checked through its peer port, or ""
 	awaitsPeers bool   // see api.Status
@@ -96,9 +100,15 @@ func (c *call) execute() error {
 	if c.on("help") {
 		return c.help(c.command)
 	}
+	if c.command.name() == "help" { // it needs no cluster, and must work with a broken context
+		return helpCommand(c)
+	}
 	ctx, cancel := context.WithTimeout(c.ctx, c.timeout())
 	defer cancel()
 	c.ctx = ctx
+	if err := c.locate(); err != nil {
+		return err
+	}
 	if err := c.selectNode(); err != nil {
 		return err
 	}

@@ -109,7 +109,8 @@ func (c *call) rabbitName() string {
 // data is in RabbitMQ's directory, as in the switching image.
 func (c *call) pidFile() string {
 	base := filepath.Dir(c.Getenv("UNDERSTUDY_DATA"))
-	return cmp.Or(c.Getenv("RABBITMQ_PID_FILE"), when(filepath.Base(base) == "mnesia", filepath.Join(base, c.rabbitName()+".pid")))
+	usual := when(filepath.Base(base) == "mnesia", filepath.Join(base, c.rabbitName()+".pid"))
+	return cmp.Or(c.Getenv("RABBITMQ_PID_FILE"), usual)
 }
 
 // writeShared writes a file that every user may read. It writes in place, because the file may be

@@ -145,7 +145,10 @@ func status(c *call) error {
 	}
 	var vhosts []api.Name
 	s, err := c.survey()
-	if err = cmp.Or(err, c.get(path("vhosts")+"?columns=name", &vhosts)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err = c.get(path("vhosts")+"?columns=name", &vhosts); err != nil {
 		return err
 	}
 	clients, err := c.countClients(&s)
@@ -195,7 +198,13 @@ func status(c *call) error {
 func clusterStatus(c *call) error {
 	var flags []object
 	s, err := c.survey()
-	if err = cmp.Or(err, c.get(path("feature-flags"), &flags), c.useRabbitMQNames(&s)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err = c.get(path("feature-flags"), &flags); err != nil {
+		return err
+	}
+	if err = c.useRabbitMQNames(&s); err != nil {
 		return err
 	}
 	name := func(n api.Node) string { return n.Name }

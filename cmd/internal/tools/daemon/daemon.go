@@ -17,7 +17,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/losttail"
 	"github.com/understudy-mq/understudy/core/store"
-	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // Run tunes the Go runtime, and runs a node until a signal stops it. It starts the node again, in
@@ -96,9 +95,6 @@ func awaitStop(n *node.Node, o node.Options, signals, reloads <-chan os.Signal) 
 		case <-started:
 			fmt.Println("ready:", n.Describe())
 			logStartup(o, n.Listeners())
-			if os.Getenv("GOMAXPROCS") == "" {
-				go process.FitProcessors(task.WithOrigin(up, n.Tasks().Origin()), process.WatchPauses(n.LogReads))
-			}
 		case <-signals:
 			return signalled
 		case <-n.Rejoining():
@@ -167,7 +163,6 @@ func start(o node.Options, signals chan os.Signal) (*node.Node, error) {
 	o.Runnable = process.Runnable
 	o.TuneStore = func(s *store.Options) { fitStore(s, memoryAlarm(o.Config)) }
 	o.TuneRaft = fitReplication(memoryAlarm(o.Config))
-	o.Replaying = process.UseAllProcessors
 	o.MemoryLimitReloaded = process.SetMemoryLimit
 	n, err := node.Start(ctx, withFaults(o))
 	if err == nil && crashFileErr != nil { // otherwise err reports the directory's fault

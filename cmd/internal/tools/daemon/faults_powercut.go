@@ -11,7 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/process"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
-	"github.com/understudy-mq/understudy/cmd/powercut"
+	"github.com/understudy-mq/understudy/internal/testing/powercut"
 )
 
 // disk returns a file system for the data directory on which a test can discard unsynced writes.

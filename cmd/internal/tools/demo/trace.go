@@ -11,8 +11,8 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/tools/amqpclient"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/localpair"
-	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/cmd/spans"
+	"github.com/understudy-mq/understudy/internal/loopback"
+	"github.com/understudy-mq/understudy/internal/spans"
 	"github.com/understudy-mq/understudy/session/resume"
 )
 

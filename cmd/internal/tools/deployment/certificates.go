@@ -75,7 +75,7 @@ func issue(authority tls.Certificate, keyText []byte, names []string, now time.T
 		BasicConstraintsValid: true, KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
 	if template.NotAfter.After(authority.Leaf.NotAfter) {
-		return nil, fmt.Errorf("the CA expires on %s: replace it, as in docs/production.md", authority.Leaf.NotAfter.Format(time.DateOnly))
+		template.NotAfter = authority.Leaf.NotAfter // a refusal would prevent the first step of its replacement
 	}
 	for _, name := range names {
 		if ip := net.ParseIP(name); ip != nil {

@@ -10,11 +10,11 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 )
 
-// addresses returns those of a port on all hosts of all sites.
-func (w *writer) addresses(scheme, port string) (list []string) {
+// addresses returns those of a listener on all hosts of all sites.
+func (w *writer) addresses(scheme, setting string) (list []string) {
 	for _, s := range w.sites {
 		for _, host := range s.hosts {
-			list = append(list, scheme+net.JoinHostPort(host, port))
+			list = append(list, scheme+w.address(host, setting))
 		}
 	}
 	return list
@@ -24,7 +24,7 @@ func (w *writer) addresses(scheme, port string) (list []string) {
 func (w *writer) addClients() error {
 	authority := w.shared["ca.crt"]
 	sidecar := fmt.Appendf(nil, "%sUNDERSTUDY_TO=%s\nUNDERSTUDY_TLS_CA=%s\n",
-		generated, strings.Join(w.addresses("amqps://", clientPort), ","), path.Join(hostFiles, "ca.crt"))
+		generated, strings.Join(w.addresses("amqps://", "amqps"), ","), path.Join(hostFiles, "ca.crt"))
 	if len(w.Sidecars) > 0 {
 		sidecar = fmt.Appendf(sidecar, "UNDERSTUDY_METRICS=0.0.0.0:%s\n", sidecarMetricsPort)
 	}
@@ -32,8 +32,8 @@ func (w *writer) addClients() error {
 
 	w.files["operator.env"] = fmt.Appendf(nil,
 		"%sexport UNDERSTUDY_ADMIN_URL=%s\nexport UNDERSTUDY_ADMIN_CA=%s\nexport UNDERSTUDY_USER=%s\n",
-		generated, safetext.ShellWord(strings.Join(w.addresses("https://", adminPort), ",")),
-		safetext.ShellWord(filepath.Join(w.path, "ca.crt")),
+		generated, safetext.ShellWord(strings.Join(w.addresses("https://", "admin"), ",")),
+		safetext.ShellWord(filepath.Join(w.path, "sidecar", "ca.crt")),
 		safetext.ShellWord("admin:"+strings.TrimSpace(string(w.password))))
 
 	if !w.Kubernetes { // the chart has a ServiceMonitor
@@ -45,7 +45,7 @@ func (w *writer) addClients() error {
 func (w *writer) prometheus() object {
 	jobs := []object{{
 		"job_name": "understudy", "scheme": "https", "tls_config": object{"ca_file": "understudy-ca.crt"},
-		"static_configs": []object{{"targets": w.addresses("", metricsPort)}},
+		"static_configs": []object{{"targets": w.addresses("", "metrics-tls")}},
 	}}
 	var sidecars []string
 	for _, host := range w.Sidecars {

@@ -3,12 +3,15 @@ package deployment
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"net/url"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"go.yaml.in/yaml/v3"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
@@ -30,6 +33,12 @@ type Description struct {
 
 	BackupTo string
 	Store    backup.StoreFiles
+
+	// Only the file can state these.
+	certificates string                // a directory with the operator's own certificates, or ""
+	settings     *yaml.Node            // of all nodes; may be nil
+	hostSettings map[string]*yaml.Node // by host
+	rotate       map[string]string     // the step of each secret that is being replaced
 }
 
 type site struct {
@@ -50,39 +59,61 @@ func checkHost(host string) error {
 	return nil
 }
 
+// canonical returns one spelling of a host. Another would get another node id.
+func canonical(host string) string {
+	if ip, err := netip.ParseAddr(host); err == nil {
+		return ip.Unmap().String()
+	}
+	return strings.ToLower(host)
+}
+
 // parse checks the description, and returns its sites.
 func (d *Description) parse() (sites []site, err error) {
 	var seen []string
 	for _, text := range d.Sites {
-		name, hosts, ok := strings.Cut(text, "=")
-		if !ok || name == "" {
-			return nil, fmt.Errorf("--site: %q is not NAME=HOST,HOST,HOST", text)
-		}
-		s := site{name, strings.Split(strings.ToLower(strings.ReplaceAll(hosts, " ", "")), ",")}
-		if err := d.checkSite(s, sites); err != nil {
+		name, hosts, _ := strings.Cut(text, "=")
+		s := site{name, strings.Split(strings.ToLower(hosts), ",")}
+		if err := d.checkSite(s); err != nil {
 			return nil, fmt.Errorf("--site %q: %w", name, err)
 		}
 		for i, host := range s.hosts {
-			if ip, err := netip.ParseAddr(host); err == nil { // another spelling would get another node id
-				host = ip.Unmap().String()
-				s.hosts[i] = host
-			}
+			host = canonical(host)
+			s.hosts[i] = host
 			if slices.Contains(seen, host) {
-				return nil, fmt.Errorf("--site: %s is listed twice", host)
+				return nil, fmt.Errorf("--site %q: %s is listed twice", name, host)
 			}
 			seen = append(seen, host)
 		}
 		sites = append(sites, s)
+	}
+	for _, host := range slices.Sorted(maps.Keys(d.hostSettings)) {
+		if d.Kubernetes || !slices.Contains(seen, host) {
+			return nil, fmt.Errorf("--hosts: %s is no host of a site", host)
+		}
 	}
 	for _, host := range d.Sidecars {
 		if err := checkHost(strings.ToLower(host)); err != nil {
 			return nil, fmt.Errorf("--sidecar: %w", err)
 		}
 	}
-	if hosts := hostsOf(d.Witness); len(hosts) == 1 && slices.Contains(seen, hosts[0]) && !strings.HasPrefix(d.Witness, "s3") {
-		return nil, fmt.Errorf("--witness: %s would be lost together with its site: choose a third location", hosts[0])
+	for _, s := range sites {
+		if err := d.checkWitnessOutlives(s); err != nil {
+			return nil, err
+		}
 	}
 	return sites, d.checkProtection(len(sites))
+}
+
+// checkWitnessOutlives returns an error if the loss of a site would leave no host of the witness, or
+// no majority of etcd's.
+func (d *Description) checkWitnessOutlives(s site) error {
+	hosts := hostsOf(d.Witness)
+	lost := slices.DeleteFunc(slices.Clone(hosts), func(host string) bool { return !slices.Contains(s.hosts, host) })
+	noMajority := strings.HasPrefix(d.Witness, "etcd") && 2*len(lost) >= len(hosts)
+	if strings.HasPrefix(d.Witness, "s3") || (len(lost) < len(hosts) && !noMajority) {
+		return nil
+	}
+	return fmt.Errorf("--witness: %s would be lost together with its site: choose a third location", strings.Join(lost, ", "))
 }
 
 // hostsOf returns the hosts of a witness's URL.
@@ -95,7 +126,7 @@ func hostsOf(witness string) (hosts []string) {
 	return hosts
 }
 
-func (d *Description) checkSite(s site, earlier []site) error {
+func (d *Description) checkSite(s site) error {
 	faults := []error{placement.CheckSite(s.name)}
 	for _, host := range s.hosts {
 		faults = append(faults, checkHost(host))
@@ -108,8 +139,6 @@ func (d *Description) checkSite(s site, earlier []site) error {
 		return errors.New("the deployment has a file of that name: choose another")
 	case !hostName.MatchString(s.name) || strings.Contains(s.name, "."):
 		return errors.New("a site's name may have lowercase letters, digits and dashes")
-	case slices.ContainsFunc(earlier, func(other site) bool { return other.name == s.name }):
-		return errors.New("it is given twice: list all its hosts in one value, with commas")
 	case d.Kubernetes && (len(s.hosts) != 1 || notIP == nil):
 		return errors.New("with --kubernetes, a site has one DNS domain in place of its hosts")
 	case len(s.hosts) == 2:
@@ -121,7 +150,7 @@ func (d *Description) checkSite(s site, earlier []site) error {
 func (d *Description) checkProtection(sites int) error {
 	switch hasWitness := d.Witness != "" && d.Witness != None; {
 	case sites < 1 || sites > 2:
-		return errors.New("--site must be given once or twice, such as --site east=10.0.0.1,10.0.0.2,10.0.0.3")
+		return errors.New("--site: a deployment has one or two sites, each with its hosts; docs/several-standbys.md adds further ones")
 	case sites == 2 && d.Witness == "":
 		return errors.New("--witness is missing: name a store at a third location, or pass none for manual failover")
 	case !hasWitness && d.WitnessCA+d.WitnessToken != "":

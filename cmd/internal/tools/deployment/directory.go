@@ -14,12 +14,21 @@ import (
 // recordFile marks a deployment's directory, and has its node ids. It is written last.
 const recordFile = "deployment.json"
 
+// backupKeyFile has the private keys with which the backups are restored. New backups are encrypted to the first.
+const backupKeyFile = "backup.key"
+
 // directory collects the files of a deployment, so that an error leaves the disk unchanged.
 type directory struct {
 	path     string
 	complete bool // an earlier run has written all its files
 	files    map[string][]byte
-	err      error // the first one
+	obsolete []string // the files to delete
+	err      error    // the first one
+}
+
+func (d *directory) exists(name string) bool {
+	_, err := os.Stat(filepath.Join(d.path, name))
+	return err == nil
 }
 
 func (d *directory) fail(name string, err error) {
@@ -66,6 +75,11 @@ func (d *directory) save(record []byte) error {
 	for _, name := range slices.Sorted(maps.Keys(d.files)) {
 		if d.err == nil {
 			d.fail(name, replace(filepath.Join(d.path, name), d.files[name]))
+		}
+	}
+	for _, name := range d.obsolete {
+		if d.err == nil {
+			d.fail(name, os.RemoveAll(filepath.Join(d.path, name)))
 		}
 	}
 	if d.err == nil {

@@ -1,38 +1,39 @@
 package deployment
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"net"
 	"path"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
-	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
+	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
 )
 
 const (
-	hostFiles = "/etc/understudy"
-	podFiles  = "/etc/understudy/secret"
+	settingsFile = "understudy.yaml"
+	hostFiles    = "/etc/understudy"
+	podFiles     = "/etc/understudy/secret"
 	// release is the name of the chart's release and of its Secret.
 	release = "understudy"
 	// secretDirectory has the files of that Secret.
 	secretDirectory = "secret"
 
 	peerPort           = "7400"
-	linkPort           = "7500"
-	clientPort         = "5671"
-	adminPort          = "15672"
-	metricsPort        = "15691"
 	sidecarMetricsPort = "15693"
 
 	generated = "# Written by understudy deployment write, which replaces this file.\n"
 )
+
+// ports are the defaults of the listeners that other hosts use, by setting.
+var ports = map[string]string{"link": "7500", "amqps": "5671", "admin": "15672", "metrics-tls": "15691"}
 
 type object = map[string]any
 
@@ -60,6 +61,9 @@ func (w *writer) protection(dir string) object {
 			settings[key] = value
 		}
 	}
+	if w.BackupTo != None && w.record.BackupKey != "" {
+		settings["backup-encrypt-to"] = w.record.BackupKey
+	}
 	for key, name := range map[string]string{
 		"witness-tls-ca": "witness-ca.crt", "witness-token-file": "witness-token",
 		"backup-s3-ca": "s3-ca.crt", "backup-s3-credentials-file": "s3-credentials",
@@ -79,26 +83,63 @@ func (w *writer) addNodes() error {
 			}
 		}
 	}
-	for _, s := range w.sites {
-		for _, host := range s.hosts {
-			settings := w.hostSettings(s, host)
-			if err := validate(settings); err != nil {
-				return err
-			}
-			if dir := filepath.Join("hosts", host); !w.Kubernetes {
-				w.addTarget(dir, "first-password", []string{host})
-				w.add(dir, map[string][]byte{"understudy.yaml": encode(settings)})
-				w.targets = append(w.targets, dir)
+	for _, step := range []func(site, string) error{w.readSettings, w.addNode} { // a node's settings have the others' ports
+		for _, s := range w.sites {
+			for _, host := range s.hosts {
+				if err := step(s, host); err != nil {
+					return err
+				}
 			}
 		}
 	}
 	if w.Kubernetes {
-		w.addReleases()
+		return w.addReleases()
 	}
-	return w.err
+	return nil
 }
 
-func (w *writer) hostSettings(s site, host string) object {
+// readSettings applies a node's own checks, so that no host gets settings with which it cannot start.
+func (w *writer) readSettings(s site, host string) (err error) {
+	given := slices.DeleteFunc([]*yaml.Node{w.settings, w.hostSettings[host]}, func(n *yaml.Node) bool { return n == nil })
+	if w.own[host], err = config.Compose(w.baseSettings(s, host), filepath.Join(w.path, descriptionFile), given...); err != nil {
+		return errors.New(strings.ReplaceAll(err.Error(), "--backup-s3-", "--s3-"))
+	}
+	if keys := w.own[host]["backup-encrypt-to"]; keys != "" && keys != config.Unencrypted {
+		if _, err := backup.ParseRecipients(config.Config{BackupEncryptTo: keys}.BackupRecipients()); err != nil {
+			return fmt.Errorf("--settings: backup-encrypt-to: %w", err)
+		}
+	}
+	return nil
+}
+
+func (w *writer) addNode(s site, host string) error {
+	if w.Kubernetes {
+		return nil
+	}
+	dir := filepath.Join("hosts", host)
+	w.add(dir, map[string][]byte{settingsFile: encode(w.withOwn(w.baseSettings(s, host), host))})
+	w.targets = append(w.targets, dir)
+	return w.addTarget(dir, "first-password", []string{host})
+}
+
+func (w *writer) withOwn(settings object, host string) object {
+	for name, text := range w.own[host] {
+		settings[name] = text
+	}
+	return settings
+}
+
+// address returns where others reach a listener of a host, whose port the operator's settings may have changed.
+func (w *writer) address(host, setting string) string {
+	port, text := ports[setting], w.own[host][setting]
+	own := text[strings.LastIndex(text, ":")+1:]
+	if _, err := strconv.Atoi(own); err == nil && !w.Kubernetes { // the chart's Services have fixed ports
+		port = own
+	}
+	return net.JoinHostPort(host, port)
+}
+
+func (w *writer) baseSettings(s site, host string) object {
 	id := func(host string) int { return slices.Index(w.record.Hosts[s.name], host) + 1 }
 	var members, listed []string
 	for _, member := range s.hosts {
@@ -106,14 +147,14 @@ func (w *writer) hostSettings(s site, host string) object {
 	}
 	for _, each := range w.sites {
 		for _, member := range each.hosts {
-			listed = append(listed, each.name+"="+net.JoinHostPort(member, linkPort))
+			listed = append(listed, each.name+"="+w.address(member, "link"))
 		}
 	}
 	settings := w.protection(hostFiles)
 	maps.Copy(settings, object{
 		"node-id": id(host), "peer": net.JoinHostPort(host, peerPort), "cluster": strings.Join(members, ","),
 		"site-name": s.name, "sites": strings.Join(listed, ","), "data": "/var/lib/understudy/data", "default-user": "admin",
-		"amqp": "off", "amqps": ":" + clientPort, "admin": ":" + adminPort, "metrics-tls": ":" + metricsPort,
+		"amqp": "off", "amqps": ":" + ports["amqps"], "admin": ":" + ports["admin"], "metrics-tls": ":" + ports["metrics-tls"],
 	})
 	for key, name := range map[string]string{
 		"default-pass-file": "first-password", "sites-secret-file": "sites-secret", "peer-secret-file": "peer-secret",
@@ -125,36 +166,18 @@ func (w *writer) hostSettings(s site, host string) object {
 	return settings
 }
 
-// validate applies a node's own checks, so that no host gets settings with which it cannot start.
-func validate(settings object) error {
-	flags := pflag.NewFlagSet("serve", pflag.ContinueOnError)
-	config.Flags(flags)
-	var environ []string
-	for key, value := range settings {
-		environ = append(environ, fmt.Sprintf("%s=%v", config.Variable(key), value))
-	}
-	loaded, err := config.Load(flags, "", environ)
-	if err == nil {
-		err = loaded.Config.Validate()
-	}
-	if err != nil {
-		return console.Usagef("%s", strings.ReplaceAll(err.Error(), "--backup-s3-", "--s3-"))
-	}
-	return nil
-}
-
 // addReleases adds each site's values for the chart, and the files of the Secret that the sites share.
-func (w *writer) addReleases() {
+func (w *writer) addReleases() error {
 	var listed []object
 	names := []string{release + "." + w.Namespace + ".svc.cluster.local"}
 	for _, s := range w.sites {
 		listed = append(listed, object{"name": s.name, "domain": s.hosts[0]})
 		names = append(names, s.hosts[0], "*."+s.hosts[0])
 	}
-	w.addTarget(secretDirectory, "password", names)
 	for _, s := range w.sites {
-		values := object{"secret": release, "siteName": s.name, "sites": listed, "settings": w.protection(podFiles)}
+		values := object{"secret": release, "siteName": s.name, "sites": listed, "settings": w.withOwn(w.protection(podFiles), s.hosts[0])}
 		w.add(s.name, map[string][]byte{"values.yaml": encode(values)})
 		w.targets = append(w.targets, s.name)
 	}
+	return w.addTarget(secretDirectory, "password", names)
 }

@@ -15,9 +15,12 @@ import (
 	"strings"
 	"time"
 
+	"filippo.io/age"
+
+	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
+	"github.com/understudy-mq/understudy/internal/secretfile"
 	"github.com/understudy-mq/understudy/internal/textfile"
-	"github.com/understudy-mq/understudy/internal/tokenfile"
 )
 
 // Result describes a written deployment.
@@ -27,12 +30,21 @@ type Result struct {
 	Targets []string  `json:"targets"`
 	Renewed bool      `json:"renewed"` // the directory had a deployment, whose secrets were kept
 	Expires time.Time `json:"certificates_expire"`
+	Changes []Change  `json:"changes"`
+	// Rotating has the step of each secret that is being replaced.
+	Rotating map[string]string `json:"rotating,omitempty"`
 }
 
 // record has the hosts that each site has ever had. A node's id is its position, from 1, so no id is used twice.
 type record struct {
 	Kubernetes bool                `json:"kubernetes"`
 	Hosts      map[string][]string `json:"hosts"`
+	// BackupKey is the public key to which backups are encrypted. A deployment of 0.7.0 has none.
+	BackupKey string `json:"backup_key,omitempty"`
+	// Rotating has the step of each secret that is being replaced.
+	Rotating map[string]string `json:"rotating,omitempty"`
+	// Digests identify the files of those secrets, which are random and so cannot be guessed from them.
+	Digests map[string]string `json:"digests,omitempty"`
 }
 
 type writer struct {
@@ -45,32 +57,83 @@ type writer struct {
 	password  []byte
 	shared    map[string][]byte // the files that every node gets
 	targets   []string
+	own       map[string]map[string]string // the operator's settings, by host
+	rotating  map[string]string            // the steps that rotated has taken
+	expires   time.Time                    // of the first certificate to do so
 }
 
-// Write creates a deployment's files in a directory, or updates those of an earlier call.
-func Write(path string, d Description, now time.Time) (Result, error) {
-	sites, err := d.parse()
+// ignored keeps Git from adding the secrets.
+const ignored = "*\n!.gitignore\n!" + descriptionFile + "\n!" + recordFile + "\n"
+
+// Plan is a deployment that is ready to be written.
+type Plan struct {
+	Result
+	w *writer
+}
+
+// Prepare reads the description in a directory, changes it by the fields of flags that are set, and makes the files in memory.
+func Prepare(path string, flags Description, now time.Time) (*Plan, error) {
 	if path == "" { // an unset variable would put the secrets into the working directory
-		err = errors.New("the directory's name is empty")
+		return nil, console.Usagef("the directory's name is empty")
 	}
-	if err == nil {
-		path, err = filepath.Abs(path)
-	}
+	path, err := filepath.Abs(path)
 	if err != nil {
-		return Result{}, console.Usagef("%w", err)
+		return nil, err
 	}
-	w := &writer{Description: &d, directory: &directory{path: path, files: map[string][]byte{}}, sites: sites, now: now}
-	for _, step := range []func() error{w.readRecord, w.readInputs, w.keepSecrets, w.addNodes, w.addClients, w.checkRecord} {
+	f, err := openFile(path, flags)
+	if err != nil {
+		return nil, console.Usage(err)
+	}
+	d, err := f.decode()
+	if err != nil {
+		return nil, console.Usage(err)
+	}
+	w := &writer{Description: &d, directory: &directory{path: path, files: map[string][]byte{}}, now: now}
+	w.rotating, w.own = map[string]string{}, map[string]map[string]string{}
+	if err := w.makeFiles(); err != nil && w.err == nil {
+		return nil, console.Usage(f.explain(err))
+	} else if err != nil {
+		return nil, err
+	}
+	if f.edited != nil {
+		w.files[descriptionFile] = f.edited
+	}
+	result := Result{Directory: path, Targets: w.targets, Renewed: w.complete, Expires: w.expires, Changes: w.changes(), Rotating: d.rotate}
+	return &Plan{result, w}, nil
+}
+
+func (w *writer) makeFiles() (err error) {
+	if w.sites, err = w.parse(); err != nil {
+		return err
+	}
+	for _, step := range []func() error{
+		w.readRecord, w.readInputs, w.keepAuthority, w.keepSecrets, w.keepBackupKey, w.checkRotation,
+		w.addNodes, w.addClients, w.checkRecord,
+	} {
 		if err := step(); err != nil {
-			return Result{}, err
+			return err
 		}
 	}
-	text, _ := json.MarshalIndent(w.record, "", "  ") // strings cannot fail
-	result := Result{Directory: path, Targets: w.targets, Renewed: w.complete, Expires: now.Add(certificateLife - clockSlack)}
-	if err := w.save(append(text, '\n')); err != nil {
-		return result, err
+	if rules, _ := os.ReadFile(filepath.Join(w.path, ".gitignore")); !bytes.Contains(textfile.Decode(rules), []byte(ignored)) {
+		w.files[".gitignore"] = bytes.TrimLeft(joined(rules, []byte(ignored)), "\n")
 	}
-	return result, w.setAsideRemoved()
+	return nil
+}
+
+// Write saves the files.
+func (p *Plan) Write() error {
+	w := p.w
+	text, _ := json.MarshalIndent(w.record, "", "  ") // strings cannot fail
+	if err := w.save(append(text, '\n')); err != nil {
+		return err
+	}
+	for _, dir := range w.removed() { // so that no loop over the hosts copies secrets to them
+		from, to := filepath.Join(w.path, dir), filepath.Join(w.path, "removed", filepath.Base(dir))
+		if err := errors.Join(os.MkdirAll(filepath.Dir(to), 0o700), os.RemoveAll(to), os.Rename(from, to)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkRecord refuses to change a node's settings without the record, because the nodes would get other ids. An
@@ -88,30 +151,14 @@ func (w *writer) checkRecord() error {
 	return nil
 }
 
-// setAsideRemoved moves the directories of former hosts, so that no loop over the hosts copies secrets to them.
-func (w *writer) setAsideRemoved() error {
-	for _, hosts := range w.record.Hosts {
-		for _, host := range hosts {
-			from, to := filepath.Join(w.path, "hosts", host), filepath.Join(w.path, "removed", host)
-			if _, err := os.Stat(from); err != nil || checkHost(host) != nil || slices.Contains(w.targets, filepath.Join("hosts", host)) {
-				continue
-			}
-			if err := errors.Join(os.MkdirAll(filepath.Dir(to), 0o700), os.RemoveAll(to), os.Rename(from, to)); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 func (w *writer) readRecord() error {
-	w.record = record{Kubernetes: w.Kubernetes, Hosts: map[string][]string{}}
+	w.record = record{Kubernetes: w.Kubernetes, Hosts: map[string][]string{}, Digests: map[string]string{}}
 	text, err := os.ReadFile(filepath.Join(w.path, recordFile))
 	if w.complete = err == nil; errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err == nil {
-		err = json.Unmarshal(text, &w.record)
+		err = json.Unmarshal(textfile.Decode(text), &w.record)
 	}
 	w.fail(recordFile, err)
 	if w.err == nil && (w.record.Kubernetes != w.Kubernetes || len(w.record.Hosts) == 0) {
@@ -152,8 +199,11 @@ func (w *writer) readInputs() error {
 	if w.WitnessToken == "" {
 		return nil
 	}
-	lines := tokenfile.Parse(w.shared["witness-token"])
-	if len(lines) == 0 || (!strings.HasPrefix(w.Witness, "consul") && !strings.Contains(lines[0], ":")) {
+	form := "NAME:SECRET"
+	if strings.HasPrefix(w.Witness, "consul") {
+		form = "TOKEN"
+	}
+	if _, err := secretfile.Login(w.shared["witness-token"], form); err != nil {
 		return console.Usagef("--witness-token-file must hold Consul's token, etcd's USER:PASSWORD, or S3's ACCESS_KEY:SECRET_KEY")
 	}
 	return nil
@@ -169,23 +219,30 @@ func readAuthority(path string) ([]byte, error) {
 
 func newSecret() ([]byte, error) { return []byte(rand.Text() + rand.Text() + "\n"), nil }
 
-func (w *writer) keepSecrets() (err error) {
-	key := w.keepShared("ca.key", newKey)
-	certificate := w.keepShared("ca.crt", func() ([]byte, error) { return newAuthority(key, w.now) })
-	w.authority, err = tls.X509KeyPair(certificate, key)
-	w.fail("ca.key", err)
+func (w *writer) keepSecrets() error {
 	w.password = w.keepShared("password", newSecret)
-	w.shared["ca.crt"] = certificate
-	w.shared["sites-secret"] = w.keepShared("sites-secret", newSecret)
-	w.shared["peer-secret"] = w.keepShared("peer-secret", newSecret)
+	for _, name := range []string{"sites-secret", "peer-secret"} {
+		w.shared[name] = w.rotated(name, name, newSecret)
+	}
 	return w.err
 }
 
-// addTarget adds the shared files and a new certificate. The key stays, so that no copy in progress pairs two that differ.
-func (w *writer) addTarget(dir, password string, names []string) {
-	key := w.keep(filepath.Join(dir, "tls.key"), newKey)
-	certificate, err := issue(w.authority, key, names, w.now)
-	w.fail(filepath.Join(dir, "tls.key"), err)
-	w.add(dir, w.shared)
-	w.add(dir, map[string][]byte{"tls.crt": certificate, password: w.password})
+// keepBackupKey adds the private key of the backups, which no host gets. An older deployment gets none by itself: the
+// operator's copy of the directory would lack it, and the new backups could be restored by nobody.
+func (w *writer) keepBackupKey() error {
+	if !w.exists(backupKeyFile) && w.complete && w.record.BackupKey == "" {
+		return nil
+	}
+	text := w.rotated("backup-key", backupKeyFile, func() ([]byte, error) {
+		public, private, err := backup.GenerateKey()
+		return fmt.Appendf(nil, "# public key: %s\n%s\n", public, private), err
+	})
+	lines, textErr := secretfile.Tokens(text)
+	key, err := age.ParseX25519Identity(strings.Join(lines[:min(len(lines), 1)], ""))
+	if textErr != nil || err != nil { // the error may quote the key
+		w.fail(backupKeyFile, errors.New("it does not begin with a key of understudy backup generate-key"))
+		return w.err
+	}
+	w.record.BackupKey = key.Recipient().String()
+	return w.err
 }

@@ -45,9 +45,17 @@ func filesIn(t *testing.T, dir string) map[string]string {
 	return files
 }
 
+func tryWrite(dir string, d Description, now time.Time) error {
+	p, err := Prepare(dir, d, now)
+	if err != nil {
+		return err
+	}
+	return p.Write()
+}
+
 func write(t *testing.T, dir string, d Description, now time.Time) map[string]string {
 	t.Helper()
-	if _, err := Write(dir, d, now); err != nil {
+	if err := tryWrite(dir, d, now); err != nil {
 		t.Fatal(err)
 	}
 	return filesIn(t, dir)
@@ -131,7 +139,7 @@ func TestWritingAgainRenewsAndAddsButKeepsSecretsAndIDs(t *testing.T) {
 
 func TestABadDescriptionWritesNothing(t *testing.T) {
 	for want, edit := range map[string]func(*Description){
-		"once or twice":      func(d *Description) { d.Sites = append(d.Sites, "north=c1") },
+		"one or two sites":   func(d *Description) { d.Sites = append(d.Sites, "north=c1") },
 		"is not NAME=HOST":   func(d *Description) { d.Sites[1] = "b1,b2,b3" },
 		"given twice":        func(d *Description) { d.Sites[1] = "east=b1" },
 		"b1 is listed twice": func(d *Description) { d.Sites[1] = "west=b1,b2,B1" },
@@ -154,13 +162,14 @@ func TestABadDescriptionWritesNothing(t *testing.T) {
 		"must be a URL":      func(d *Description) { d.Store.Endpoint = "not a URL" },
 		"1 and 65535":        func(d *Description) { d.Witness = "etcd://10.0.2.1:99999/mq" },
 		"USER:PASSWORD":      func(d *Description) { d.WitnessToken = os.DevNull },
+		"b1, b2 would be":    func(d *Description) { d.Witness = "etcd://b1:2379,b2:2379,w:2379/mq" },
 		"a third location":   func(d *Description) { d.Witness = "etcd://B1:2379/mq" },
 		`"224.0.0.1" is not`: func(d *Description) { d.Sites[1] = "west=224.0.0.1" },
 		"--s3-endpoint":      func(d *Description) { d.Store.Endpoint = "https://store" },
 	} {
 		dir, d := t.TempDir(), pair()
 		edit(&d)
-		if _, err := Write(dir, d, today); err == nil || !strings.Contains(err.Error(), want) || len(filesIn(t, dir)) > 0 {
+		if err := tryWrite(dir, d, today); err == nil || !strings.Contains(err.Error(), want) || len(filesIn(t, dir)) > 0 {
 			t.Errorf("want an error with %q and no files, got %v", want, err)
 		}
 	}
@@ -183,7 +192,7 @@ func TestAnExistingDeploymentIsNotSplit(t *testing.T) {
 			t.Fatal(err)
 		}
 		before := filesIn(t, dir)
-		if _, err := Write(dir, d, today); err == nil || !strings.Contains(err.Error(), want) || !maps.Equal(filesIn(t, dir), before) {
+		if err := tryWrite(dir, d, today); err == nil || !strings.Contains(err.Error(), want) || !maps.Equal(filesIn(t, dir), before) {
 			t.Errorf("want an error with %q and no change, got %v", want, err)
 		}
 	}
@@ -206,10 +215,7 @@ func TestASiteOnKubernetesGetsValuesAndOneSecret(t *testing.T) {
 
 func TestAChangedDirectoryMisleadsNobody(t *testing.T) {
 	dir, d := t.TempDir(), pair()
-	write := func() error {
-		_, err := Write(dir, d, today)
-		return err
-	}
+	write := func() error { return tryWrite(dir, d, today) }
 	obstacle := filepath.Join(dir, "sidecar")
 	if err := os.WriteFile(obstacle, nil, 0o600); err != nil || write() == nil || len(filesIn(t, dir)) != 1 {
 		t.Fatalf("beside a file in place of a directory, there are %d files (error: %v)", len(filesIn(t, dir)), err)
@@ -231,12 +237,40 @@ func TestAChangedDirectoryMisleadsNobody(t *testing.T) {
 func TestOnlyAPairThatHasLostASiteKeepsItsWitness(t *testing.T) {
 	dir, single := t.TempDir(), pair()
 	single.Sites = single.Sites[:1]
-	if _, err := Write(dir, single, today); err == nil || len(filesIn(t, dir)) > 0 {
+	if err := tryWrite(dir, single, today); err == nil || len(filesIn(t, dir)) > 0 {
 		t.Fatalf("a single site with a witness gets %v", err)
 	}
 	for _, d := range []Description{pair(), single} {
-		if _, err := Write(dir, d, today); err != nil {
+		if err := tryWrite(dir, d, today); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+func TestBackupsAreEncryptedToAKeyThatNoHostGets(t *testing.T) {
+	dir := t.TempDir()
+	files := write(t, dir, pair(), today)
+	lines := strings.Fields(files[backupKeyFile])
+	public, private := lines[3], lines[4]
+	if settings := files["hosts/b1/understudy.yaml"]; !strings.Contains(settings, "backup-encrypt-to: "+public+"\n") {
+		t.Errorf("the settings are\n%s", settings)
+	}
+	for name, text := range files {
+		if strings.Contains(text, private) && name != backupKeyFile {
+			t.Errorf("%s has the private key", name)
+		}
+	}
+	if err := os.Remove(filepath.Join(dir, backupKeyFile)); err != nil {
+		t.Fatal(err)
+	}
+	if err := tryWrite(dir, pair(), today); err == nil || !strings.Contains(err.Error(), "restore it from your copy") {
+		t.Errorf("a lost key gives the error %v", err)
+	}
+	older := strings.Replace(files[recordFile], "backup_key", "unknown", 1)
+	if err := os.WriteFile(filepath.Join(dir, recordFile), []byte(older), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if files := write(t, dir, pair(), today); files[backupKeyFile] != "" || strings.Contains(files["hosts/b1/understudy.yaml"], "encrypt") {
+		t.Error("an older deployment has got a key of which its operator has no copy")
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// requestBytes is the size of the largest file that every release accepts in one request.
+// requestBytes is the size of the largest file that is sent in one request.
 const requestBytes = 24 << 20
 
 // Needed reports whether a file is too large for one request.

@@ -18,7 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/sidecar"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/site/witness"
-	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/internal/loopback"
 )
 
 // timeout limits the start, and each action.

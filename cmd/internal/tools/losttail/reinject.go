@@ -116,7 +116,7 @@ func (x *reinjector) entry(r *record) error {
 	return commandsOf(r, func(cmd entry.Command) error {
 		switch cmd := cmd.(type) {
 		case *entry.Fragment:
-			return x.piece(largeKey{group: r.Group, channel: cmd.Ref}, cmd.Piece)
+			return x.piece(largeKey{group: r.Group, channel: channelOf(cmd.Ref)}, cmd.Piece)
 		case *entry.PullPart:
 			if of := (largeKey{group: r.Group, pull: cmd.Pulled}); int(cmd.Index) == len(x.pieces[of]) { // skips a repeated piece
 				return x.piece(of, cmd.Piece)
@@ -194,6 +194,9 @@ func (x *reinjector) piece(of largeKey, piece []byte) error {
 	return nil
 }
 
+// channelOf leaves out the connection, because the pieces of a sidecar's message can come through several.
+func channelOf(r entry.Ref) entry.Ref { return entry.Ref{Session: r.Session, Channel: r.Channel} }
+
 // takePieces removes and returns the buffered parts of a large body that precede a publish command.
 // The first ones may belong to messages that a client has abandoned.
 func (x *reinjector) takePieces(group uint64, cmd entry.Command) [][]byte {
@@ -202,7 +205,7 @@ func (x *reinjector) takePieces(group uint64, cmd entry.Command) [][]byte {
 	if !publish.Fragmented {
 		return nil
 	}
-	key.channel = publish.Ref
+	key.channel = channelOf(publish.Ref)
 	if pulled, ok := cmd.(*entry.PullAccept); ok {
 		key.pull = pulled.Pulled
 	}

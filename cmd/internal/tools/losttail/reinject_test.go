@@ -26,11 +26,12 @@ func TestALargeLostMessageHasItsOwnPiecesOnly(t *testing.T) {
 		channel := entry.Ref{Session: 1, Epoch: 1, Channel: 1}
 		for i, pieces := range []string{c.pieces, c.otherGroup} {
 			for piece := range strings.FieldsSeq(pieces) {
-				if err := x.piece(largeKey{group: uint64(i + 1), channel: channel}, []byte(piece)); err != nil {
+				if err := x.piece(largeKey{group: uint64(i + 1), channel: channelOf(channel)}, []byte(piece)); err != nil {
 					t.Fatal(err)
 				}
 			}
 		}
+		channel.Epoch++ // a sidecar has resumed the session
 		pieces := x.takePieces(1, &entry.Publish{Ref: channel, Fragmented: true})
 		body, complete := wholeBody(&message.Record{BodySize: 5, Body: []byte("e")}, pieces)
 		if complete != c.complete || (complete && string(body) != "abcde") {

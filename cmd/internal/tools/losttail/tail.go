@@ -72,7 +72,7 @@ func Examine(c *adminclient.Client, dir *datadir.Dir, strict bool) (*Tail, error
 		fmt.Fprintf(c.Progress, "cannot determine which messages were consumed: %v\n", err)
 	}
 	if err := t.askNewPrimary(c); err != nil {
-		fmt.Fprintf(c.Progress, "cannot determine which messages the new primary has (its version may be too old): %v\n", err)
+		fmt.Fprintf(c.Progress, "cannot determine which messages the new primary has: %v\n", err)
 	}
 	return t, nil
 }

@@ -74,7 +74,7 @@ func backupsFor(list []*backup.Backup, id string, since, until int64) (chosen []
 		return nil, nil, errors.New("no backup covers the searched time: see understudy backup list")
 	}
 	_, newest, err := backup.Choose(within, id, time.Time{}, nil)
-	if err != nil {
+	if err != nil && !errors.Is(err, backup.ErrShort) { // that becomes a gap
 		return nil, nil, err
 	}
 	for _, b := range within {

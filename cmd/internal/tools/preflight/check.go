@@ -2,8 +2,12 @@ package preflight
 
 import (
 	_ "embed" // for rows.txt
+	"errors"
 	"slices"
 	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // The verdicts on a row.
@@ -23,7 +27,7 @@ type Report struct {
 // Row is a row of the manual, with the verdict on it.
 type Row struct {
 	ID      string `json:"id"`
-	From    string `json:"from"` // the release in the heading of its table
+	From    string `json:"from"` // the release in the heading of the table
 	Have    string `json:"if_you_have"`
 	Do      string `json:"do_this"`
 	Because string `json:"because"`
@@ -44,20 +48,37 @@ type Source interface {
 	Fetch(path string, v any) error
 }
 
-// Check reads a cluster, and decides the rows that lie between its feature level and this version's.
+// cluster has the responses that the rules need.
+type cluster struct {
+	Product string        `json:"product_name"`
+	Version string        `json:"product_version"`
+	Level   api.LinkLevel `json:"level"`
+
+	nodes []api.NodeSettings
+}
+
+// Check reads a cluster, and decides the rows.
 func Check(from Source) (*Report, error) {
-	c, err := read(from)
-	if err != nil {
+	c := &cluster{}
+	if err := from.Fetch("/api/overview", c); err != nil {
 		return nil, err
 	}
-	report := &Report{Version: c.Version, Level: c.link.Level.Now, Rows: []Row{}}
-	for _, row := range rowsFrom(report.Level) {
+	if c.Product != "Understudy" {
+		return nil, errors.New(`the broker is not Understudy: for RabbitMQ, use "understudy migrate check"`)
+	}
+	if err := from.Fetch("/api/link", c); err != nil {
+		return nil, err
+	}
+	report := &Report{Version: c.Version, Level: c.Level.Now}
+	if c.isOlder() {
+		report.Rows = append(report.Rows, olderRelease)
+	} else if err := from.Fetch("/api/cluster/settings", &c.nodes); err != nil {
+		return nil, err
+	}
+	for _, row := range rows() {
 		rule := rulesOf(row)[0]
-		f := rule.decide(c)
 		row.ID = rule.id
-		row.Verdict = f.verdict
-		row.Unknown = f.unknown
-		row.Objects = append([]string{}, slices.Compact(slices.Sorted(slices.Values(f.objects)))...)
+		rule.decide(c, &row)
 		report.Rows = append(report.Rows, row)
 	}
 	return report, nil
@@ -66,26 +87,19 @@ func Check(from Source) (*Report, error) {
 //go:embed rows.txt
 var rowsText string
 
-// rowsFrom returns the rows of the tables that concern a cluster with a feature level, oldest table
-// first. Each release has raised the level by one, so a table's position is its release's level.
-func rowsFrom(level uint64) (rows []Row) {
-	var releases []string
+// rows returns the rows of the table, with the verdict Clear.
+func rows() (list []Row) {
 	for line := range strings.Lines(rowsText) {
-		cells := strings.Split(strings.TrimSpace(line), "\t")
-		if len(cells) != 4 {
-			continue
-		}
-		if !slices.Contains(releases, cells[0]) {
-			releases = append(releases, cells[0])
-		}
-		if uint64(len(releases)) >= level {
-			rows = append(rows, Row{From: cells[0], Have: cells[1], Do: cells[2], Because: cells[3]})
+		if cells := strings.Split(strings.TrimSpace(line), "\t"); len(cells) == 3 {
+			list = append(list, Row{
+				From: feature.FloorRelease, Have: cells[0], Do: cells[1], Because: cells[2], Verdict: Clear, Objects: []string{},
+			})
 		}
 	}
-	return rows
+	return list
 }
 
 // rulesOf returns the rules whose phrase occurs in a row. There is exactly one.
 func rulesOf(row Row) []rule {
-	return slices.DeleteFunc(slices.Clone(rules[row.From]), func(r rule) bool { return !strings.Contains(row.Have, r.phrase) })
+	return slices.DeleteFunc(slices.Clone(rules), func(r rule) bool { return !strings.Contains(row.Have, r.phrase) })
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
@@ -20,13 +21,17 @@ type found struct {
 	salvage    *core.Salvage
 	chosen     vhostCopy
 	bridges    []bridge.Bridge
+	grants     []api.VhostGrant
 }
 
 // find reads a vhost out of the groups of a replayed backup.
 func find(set *groups.Set, o Options) (*found, error) {
 	f := &found{set: set, salvage: &core.Salvage{Expire: o.Expire, Now: time.Now().UnixMilli()}}
 	exists := false
-	set.View(groups.System, func(m *core.Machine) { f.registered, exists = m.RegisteredVhost(o.Vhost) })
+	set.View(groups.System, func(m *core.Machine) {
+		f.registered, exists = m.RegisteredVhost(o.Vhost)
+		f.grants = grantsOf(m, o.Vhost)
+	})
 	if !exists {
 		return nil, fmt.Errorf("the backup has no vhost '%s' at that time: check the name, or choose a time before its deletion with --at", o.Vhost)
 	}
@@ -77,7 +82,8 @@ func (f *found) copies() (list []vhostCopy) {
 			}
 			x := byNumber[part.Copy]
 			x.number = part.Copy
-			x.groups = cmp.Or(part.Fragments, entry.FragmentsIn(group)).Groups()
+			whole := entry.FragmentsIn(group)
+			x.groups = cmp.Or(part.Fragments, whole).Groups()
 			x.held++
 			x.active = x.active || part.Phase < entry.CopyRetired
 			byNumber[part.Copy] = x

@@ -1,6 +1,7 @@
 package vhostrestore
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -13,7 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// namesShown is the number of queues that a note names.
+// namesShown is the number of queues or users that a note names.
 const namesShown = 10
 
 // Plan describes a restore before it changes the cluster.
@@ -21,6 +22,8 @@ type Plan struct {
 	Vhost     string    `json:"vhost"`
 	As        string    `json:"as"`
 	At        time.Time `json:"at"`
+	Backup    string    `json:"backup"`
+	Cluster   string    `json:"cluster"` // of which the backup was taken
 	Queues    int       `json:"queues"`
 	Exchanges int       `json:"exchanges"`
 	Bindings  int       `json:"bindings"`
@@ -30,6 +33,10 @@ type Plan struct {
 	Retained  uint64    `json:"retained_messages"`
 	// Notes state how the new vhost differs from the original, and which messages it may lose.
 	Notes []string `json:"notes"`
+	// Replaces is the vhost that a restore in place deletes, if there is one.
+	Replaces *Replaced `json:"replaces,omitempty"`
+	// NotAdmitted are the users who have permissions in the backup, but none after a restore in place.
+	NotAdmitted []string `json:"users_not_admitted,omitempty"`
 
 	bridges []bridge.Bridge
 }
@@ -37,13 +44,13 @@ type Plan struct {
 func newPlan(f *found, o Options) *Plan {
 	c := f.salvage.Counts()
 	p := &Plan{
-		Vhost: o.Vhost, As: o.As, At: o.At.UTC(), Queues: c.Queues, Exchanges: c.Exchanges, Bindings: c.Bindings, Policies: c.Policies,
+		Vhost: o.Vhost, As: cmp.Or(o.As, o.Vhost), At: o.At.UTC(), Backup: o.Backup, Cluster: o.Past.Seed().Cluster,
+		Queues: c.Queues, Exchanges: c.Exchanges, Bindings: c.Bindings, Policies: c.Policies,
 		Messages: c.Messages + c.Delayed, Streamed: c.Streamed, Retained: c.Retained, Notes: []string{}, bridges: f.bridges,
 	}
 	p.noteExpiry(&c, o.Expire)
-	p.noteQueues(c.Temporary, "These queues are deleted with their messages once they are unused, by auto-delete or x-expires")
-	p.noteQueues(c.Overfull, "These queues exceed their length limits, and drop or dead-letter their oldest messages at once")
-	p.noteQueues(c.Exclusive, "These exclusive queues become ordinary queues without bindings")
+	p.noteNames(c.AutoDelete, "These auto-delete queues are deleted with their messages when their last consumer leaves")
+	p.noteNames(c.Exclusive, "These exclusive queues become ordinary queues without bindings")
 	p.note(c.Unacknowledged, "Unacknowledged messages become ready, and are flagged as redelivered")
 	p.note(c.Delayed, "Delayed messages are routed at their original times, or at once if those have passed")
 	p.note(c.Letters, "Dead letters that were on their way return to their queues")
@@ -75,11 +82,11 @@ func (f *found) missing() (n uint64) {
 func (p *Plan) noteExpiry(c *core.SalvageCounts, expire bool) {
 	if expire {
 		p.note(c.Expired, "Messages whose TTL has passed expire at once")
-		p.noteQueues(c.Aging, "These streams drop the messages that are past their maximum age at once")
+		p.noteNames(c.Aging, "These streams drop the messages that are past their maximum age at once")
 		return
 	}
 	p.note(c.Expiring, "Messages that had a TTL will not expire")
-	p.noteQueues(c.Aging, "These streams drop their messages after their maximum age, which counts from now")
+	p.noteNames(c.Aging, "These streams drop their messages after their maximum age, which counts from now")
 }
 
 func (p *Plan) note(count uint64, text string) {
@@ -88,7 +95,7 @@ func (p *Plan) note(count uint64, text string) {
 	}
 }
 
-func (p *Plan) noteQueues(names []string, text string) {
+func (p *Plan) noteNames(names []string, text string) {
 	if len(names) == 0 {
 		return
 	}

@@ -12,19 +12,23 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
 )
 
 // Options configure Run.
 type Options struct {
 	Vhost string // the name in the backup
-	As    string // the new name
-	Past  standby.Past
-	At    time.Time // the time at which Past ends
+	As    string // the new name; "" restores the vhost in place, with its permissions
+	// Replace allows a restore in place to delete the present vhost of the name, which Plan.Replaces describes.
+	Replace bool
+	Past    standby.Past
+	Backup  string    // the ID of the backup that Past reads
+	At      time.Time // the time at which Past ends
 	// Scratch configures the replay of the backup. Config.Data must be an empty directory.
 	Scratch node.Options
-	// Post sends a request to the cluster's admin API, and decodes the response unless that is nil.
+	// Call sends a request to the cluster's admin API, and decodes the response unless that is nil.
 	// Run repeats the request after an api.Unavailable or a transient error.
-	Post func(ctx context.Context, path string, request, response any) error
+	Call func(ctx context.Context, method, path string, request, response any) error
 
 	Expire bool // see core.Salvage
 	DryRun bool // return the plan, and change nothing
@@ -38,7 +42,7 @@ type Options struct {
 // Run restores a vhost, and returns the plan that it has carried out.
 func Run(ctx context.Context, o Options) (plan *Plan, err error) {
 	u := &upload{o: o, id: uuid.NewString()}
-	if err := u.o.Post(ctx, u.path(), api.NewVhostRestore{ID: u.id, DryRun: true}, nil); err != nil {
+	if err := u.aim(ctx); err != nil {
 		return nil, err
 	}
 	u.show("replaying the backup")
@@ -47,7 +51,13 @@ func Run(ctx context.Context, o Options) (plan *Plan, err error) {
 		if err != nil {
 			return err
 		}
+		if err := u.aim(ctx); err != nil { // the replay may have taken hours
+			return err
+		}
 		plan = newPlan(found, o)
+		if err := u.planInPlace(ctx, found, plan); err != nil {
+			return err
+		}
 		if o.Planned != nil {
 			err = o.Planned(plan)
 		}
@@ -59,13 +69,17 @@ func Run(ctx context.Context, o Options) (plan *Plan, err error) {
 	return plan, err
 }
 
-// run registers the new vhost, and sends its items.
+// run registers the new vhost, sends its items, and lets it replace the present one.
 func (u *upload) run(ctx context.Context, found *found, plan *Plan) error {
-	begin := api.NewVhostRestore{
-		ID:               u.id,
-		Description:      fmt.Sprintf("restored from vhost '%s' as of %s", u.o.Vhost, u.o.At.UTC().Format(time.RFC3339)),
-		Tags:             found.registered.Tags,
-		DefaultQueueType: found.registered.QueueType,
+	begin := u.request()
+	begin.Description = fmt.Sprintf("restored from vhost '%s' as of %s", u.o.Vhost, u.o.At.UTC().Format(time.RFC3339))
+	begin.Tags = found.registered.Tags
+	begin.DefaultQueueType = found.registered.QueueType
+	if begin.InPlace {
+		begin.Description = found.registered.Description
+	}
+	if begin.InPlace && u.present == nil {
+		begin.Grants = found.grants
 	}
 	if err := u.post(ctx, u.path(), begin, nil); err != nil {
 		return err
@@ -75,9 +89,21 @@ func (u *upload) run(ctx context.Context, found *found, plan *Plan) error {
 	if err == nil {
 		err = u.finish(ctx)
 	}
-	if err != nil {
+	if err == nil && u.present != nil {
+		u.show("replacing the vhost")
+		replacement := api.VhostReplacement{ID: u.id, Replaces: u.present.ID}
+		err = u.post(ctx, adminclient.VhostPath(u.o.Vhost)+"/restore/replace", replacement, nil)
+	}
+	remedy := "understudy vhosts delete " + safetext.ShellOperand(u.name)
+	switch {
+	case err != nil && u.present != nil:
+		return fmt.Errorf("%w. While vhost '%s' is listed, it has not replaced vhost '%s'. Delete it before you repeat the restore: %s",
+			err, u.name, u.o.Vhost, remedy)
+	case err != nil:
 		return fmt.Errorf("%w. Unless vhost '%s' is listed as running, it is incomplete and refuses clients. "+
-			"Delete it before you repeat the restore: understudy vhosts delete %s", err, u.o.As, safetext.ShellOperand(u.o.As))
+			"Delete it before you repeat the restore: %s", err, u.name, remedy)
+	case begin.InPlace:
+		plan.NotAdmitted, _ = u.notAdmitted(ctx, found) // the restore has succeeded, even if this question fails
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -23,8 +24,10 @@ const (
 
 // upload sends the items of a restore to the cluster.
 type upload struct {
-	o  Options
-	id string // of the new vhost
+	o       Options
+	id      string    // of the new vhost
+	name    string    // under which the new vhost is built
+	present *Replaced // nil unless the new vhost replaces one
 
 	first   uint64 // the number of items that the cluster has
 	pending []byte // the next items
@@ -34,7 +37,7 @@ type upload struct {
 	messages, total uint64
 }
 
-func (u *upload) path() string { return adminclient.VhostPath(u.o.As) + "/restore" }
+func (u *upload) path() string { return adminclient.VhostPath(u.name) + "/restore" }
 
 func (u *upload) show(activity string) {
 	if u.o.Activity != nil {
@@ -91,7 +94,7 @@ func (u *upload) send(ctx context.Context) error {
 // post sends a request, and repeats it while the cluster is unavailable.
 func (u *upload) post(ctx context.Context, path string, request, response any) error {
 	for began := time.Now(); ; {
-		err := u.o.Post(ctx, path, request, response)
+		err := u.o.Call(ctx, http.MethodPost, path, request, response)
 		passing := errors.As(err, new(api.Unavailable)) || transient.Is(err)
 		switch {
 		case err != nil && ctx.Err() != nil:

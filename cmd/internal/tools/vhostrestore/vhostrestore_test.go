@@ -36,7 +36,7 @@ func TestTheCopyWithTheLatestCompleteStateIsChosen(t *testing.T) {
 func TestItemsThatTheClusterHasNotTakenAreSentAgain(t *testing.T) {
 	const itemBytes = partBytes / 5
 	var sent, received []byte
-	u := &upload{o: Options{Post: func(_ context.Context, _ string, request, response any) error {
+	u := &upload{o: Options{Call: func(_ context.Context, _, _ string, request, response any) error {
 		part := request.(api.VhostRestorePart)
 		received = append(received, part.Items[:min(len(part.Items), 2*itemBytes)]...)
 		*response.(*api.VhostRestoreProgress) = api.VhostRestoreProgress{Items: part.First + 2, Done: received[len(received)-1] == 10}
@@ -55,10 +55,11 @@ func TestItemsThatTheClusterHasNotTakenAreSentAgain(t *testing.T) {
 }
 
 func TestARestoreEndsIfTheClusterHasLostItems(t *testing.T) {
-	u := &upload{first: 5, pending: []byte{1}, ends: []int{1}, o: Options{Post: func(_ context.Context, _ string, _, response any) error {
+	u := &upload{first: 5, pending: []byte{1}, ends: []int{1}}
+	u.o.Call = func(_ context.Context, _, _ string, _, response any) error {
 		*response.(*api.VhostRestoreProgress) = api.VhostRestoreProgress{Items: 3}
 		return nil
-	}}}
+	}
 	if err := u.finish(t.Context()); err == nil || !strings.Contains(err.Error(), "has lost a part") {
 		t.Errorf("the restore returns %v", err)
 	}

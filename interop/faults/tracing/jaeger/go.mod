@@ -1,7 +1,7 @@
 // Jaeger, as the tests of the folder above build it.
 module github.com/understudy-mq/understudy/interop/faults/tracing/jaeger
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/jaegertracing/jaeger/cmd/jaeger
 

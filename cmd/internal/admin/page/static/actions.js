@@ -1,34 +1,72 @@
 // Buttons that change something, the dialogs that confirm them, and form fields.
 
 import { html, useEffect, useId, useLayoutEffect, useRef, useState } from "./vendor.js";
-import { RequestError } from "./http.js";
+import { errorOf, lookUp, now, RequestError } from "./http.js";
 import { refresh } from "./live.js";
 import { useViewer } from "./viewer.js";
+import { Alert } from "./components.js";
 
 /** @typedef {import("./components.js").Child} Child */
 /** @typedef {(form: FormData) => Promise<unknown>} Submit */
 
-const noticeEvent = "notice", noticeMs = 5_000, settleMs = 1_500;
+/** @typedef {{ at: number, text: string, failed: boolean }} Outcome */
+
+/** @typedef {object} Subject the object that a dialog edits or deletes
+ * @property {string} path where it is read
+ * @property {unknown} shown the object as the page has it
+ * @property {(response: any) => unknown} [pick] finds it, if the path has more */
+
+const outcomeEvent = "outcome", noticeMs = 5_000, settleMs = 1_500;
+
+/** @param {string} text @param {boolean} failed */
+const announce = (text, failed) => dispatchEvent(new CustomEvent(outcomeEvent, { detail: { at: now(), text, failed } }));
+
+/** Returns the outcome of the last action since the component was mounted. */
+export function useOutcome() {
+  const [outcome, set] = useState(/** @type {Outcome | undefined} */ (undefined));
+  useEffect(() => {
+    const update = (/** @type {Event} */ e) => set(/** @type {CustomEvent} */ (e).detail);
+    addEventListener(outcomeEvent, update);
+    return () => removeEventListener(outcomeEvent, update);
+  }, []);
+  return outcome;
+}
 
 /** Shows the confirmation of the last action for a few seconds. */
 export function Notice() {
-  const [text, set] = useState("");
+  const outcome = useOutcome(), [expired, setExpired] = useState(outcome);
   useEffect(() => {
-    let timer = 0;
-    const show = (/** @type {Event} */ e) => {
-      set(/** @type {CustomEvent} */ (e).detail);
-      clearTimeout(timer);
-      timer = setTimeout(() => set(""), noticeMs);
-    };
-    addEventListener(noticeEvent, show);
-    return () => removeEventListener(noticeEvent, show);
-  }, []);
-  return html`<p class="notice" role="status">${text}</p>`;
+    const timer = setTimeout(() => setExpired(outcome), noticeMs);
+    return () => clearTimeout(timer);
+  }, [outcome]);
+  return html`<p class="notice" role="status">${outcome !== expired && !outcome?.failed && outcome?.text}</p>`;
 }
 
 /** @param {unknown} error */
-export const messageOf = (error) => (error instanceof RequestError ? error.message
-  : "The node did not respond. Check whether the change was applied before you try again.");
+export const messageOf = (error) => errorOf(error).message;
+
+/** Keeps the state of what a user has started. Every button and form that sends a request uses it.
+ * @param {string} [initialError] */
+export function useAttempt(initialError = "") {
+  const [state, set] = useState({ busy: false, error: initialError });
+  /** @param {() => Promise<unknown>} work */
+  async function attempt(work) {
+    set({ busy: true, error: "" });
+    const error = await work().then(() => "", messageOf);
+    set({ busy: false, error });
+    return error;
+  }
+  return { ...state, attempt, forget: () => set((old) => ({ ...old, error: "" })) };
+}
+
+/** Throws unless an object is as a dialog has shown it. Otherwise the dialog would undo a change that its user has not seen.
+ * @param {Subject} subject */
+async function requireUnchanged({ path, shown, pick = (x) => x }) {
+  const current = pick(await lookUp(path));
+  if (JSON.stringify(current) === JSON.stringify(shown)) return;
+  throw new RequestError(current === undefined ? "Nothing was done, because this has been deleted since you opened the dialog."
+    : "Nothing was done, because this has been changed since you opened the dialog. Open it again to see the change.");
+}
 
 /** A button that runs an action. With children it first opens a dialog: they are its fields, or
  * say what will be lost. It is hidden where the cluster accepts no changes.
@@ -37,41 +75,48 @@ export const messageOf = (error) => (error instanceof RequestError ? error.messa
  * @param {string} [p.label] of the button, if shorter than the title
  * @param {string} [p.submitLabel] if it differs from the title
  * @param {Submit} p.run
- * @param {string} [p.notice] shown on success
+ * @param {Subject} [p.subject] the action is refused if this changes while the dialog is open
+ * @param {string | ((result: any) => string)} [p.notice] shown on success
  * @param {(result: any) => void} [p.onDone]
  * @param {boolean} [p.danger] something is lost
  * @param {boolean} [p.onStandby] offered on a read-only cluster too
  * @param {Child} [p.children] */
-export function Action({ title, label = title, submitLabel = title, run, notice, onDone, danger, onStandby, children }) {
+export function Action({ title, label = title, submitLabel = title, run, subject, notice, onDone, danger, onStandby, children }) {
   const { readOnly } = useViewer();
   const dialog = useRef(/** @type {HTMLDialogElement | null} */ (null));
   const [open, setOpen] = useState(false);
-  const [{ busy, error }, set] = useState({ busy: false, error: "" });
+  const { busy, error, attempt, forget } = useAttempt();
+  const opened = useRef(subject);
+  if (!open) opened.current = subject;
   useLayoutEffect(() => dialog.current?.showModal(), [open]);
   /** @param {Event} e */
   async function submit(e) {
     e.preventDefault();
     const form = new FormData(e.currentTarget instanceof HTMLFormElement ? e.currentTarget : undefined);
-    set({ busy: true, error: "" });
-    try {
+    const failure = await attempt(async () => {
+      if (opened.current) await requireUnchanged(opened.current);
       const result = await run(form);
-      set({ busy: false, error: "" });
       dialog.current?.close();
-      if (notice) dispatchEvent(new CustomEvent(noticeEvent, { detail: notice }));
+      announce((typeof notice === "function" ? notice(result) : notice) ?? "", false);
       onDone?.(result);
       refresh();
       setTimeout(refresh, settleMs); // a shovel takes a moment to start, a connection to close
-    } catch (x) {
-      set({ busy: false, error: messageOf(x) });
-    }
+    });
+    if (failure) announce(`${title}: ${failure}`, true);
+  }
+  /** @param {boolean} to */
+  function toggle(to) {
+    if (error) refresh(); // a failure may mean that the page is out of date
+    forget();
+    setOpen(to);
   }
   if (readOnly && !onStandby && !open) return null;
-  const alert = error && html`<p class="error" role="alert">${error}</p>`;
+  const alert = html`<${Alert} of=${error} />`;
   if (!children) return html`<button type="button" disabled=${busy} onClick=${submit}>${label}</button>${alert}`;
   return html`
-    <button type="button" class=${danger ? "danger" : ""} onClick=${() => { set({ busy, error: "" }); setOpen(true); }}>${label}</button>
+    <button type="button" class=${danger ? "danger" : ""} onClick=${() => toggle(true)}>${label}</button>
     ${open ? html`
-      <dialog ref=${dialog} aria-label=${title} onClose=${() => setOpen(false)}>
+      <dialog ref=${dialog} aria-label=${title} onClose=${() => toggle(false)}>
         <form onSubmit=${submit}>
           <h2>${title}</h2>
           ${children}

@@ -2,42 +2,49 @@
 
 import { html, render, useEffect, useErrorBoundary, useRef, useState } from "./vendor.js";
 import { time, visible } from "./format.js";
-import { isTransient, loginEnded, request, RequestError } from "./http.js";
+import { loginEnded, now, request, RequestError } from "./http.js";
 import { setAutoRefresh, useFailure, useLive } from "./live.js";
 import { href, useRoute } from "./router.js";
 import { rightsOf, useViewer, ViewerContext } from "./viewer.js";
-import { LoadError, Name } from "./components.js";
-import { Notice } from "./actions.js";
+import { Alert, LoadError, Name } from "./components.js";
+import { Notice, useAttempt, useOutcome } from "./actions.js";
 import { HeaderStatus, shortName, tones, useHealth } from "./status.js";
 import { Login } from "./login.js";
 import { groups, resolve } from "./pages.js";
 
-const retryMs = 2_000, rarely = { intervalMs: 15_000 };
+const rarely = { intervalMs: 15_000 }, recentMs = 60_000;
+
+/** @typedef {{ user?: api.Whoami, endedAt?: number }} Session endedAt: when the server refused a login that was in use */
 
 function App() {
-  const [user, setUser] = useState(/** @type {api.Whoami | null | undefined} */ (undefined)); // undefined: not known yet
-  const [unreachable, setUnreachable] = useState(false);
-  const wasLoggedIn = useRef(false);
+  /** @type {import("./live.js").Live<api.Whoami>} */
+  const first = useLive("whoami", { once: true });
+  const [session, set] = useState(/** @type {Session | undefined} */ (undefined)); // undefined until the user logs in or out
+  const { user, endedAt } = session ?? { user: first.data }, outcome = useOutcome();
   useEffect(() => {
-    const load = () => request("whoami").then(setUser, (error) => {
-      if (!isTransient(error)) return setUser(null);
-      setTimeout(load, retryMs);
-      return setUnreachable(true);
-    });
-    load();
-    addEventListener(loginEnded, () => setUser(null));
-  }, []);
-  if (user === undefined) return html`<main class="alone" role="status">${unreachable && "The node is unreachable. Retrying …"}</main>`;
-  if (user === null) return html`<${Login} expired=${wasLoggedIn.current} onLogin=${setUser} />`;
-  wasLoggedIn.current = true;
-  async function logOut() {
+    const end = () => user && set({ endedAt: now() });
+    addEventListener(loginEnded, end);
+    return () => removeEventListener(loginEnded, end);
+  }, [user]);
+  if (!first.path) return html`<main class="alone" role="status">${first.failed && `${first.failed} Retrying …`}</main>`;
+  if (user) return html`<${Frame} user=${user} onLogout=${() => set({})} />`;
+  // An action, such as an import, can end the login before its outcome is read.
+  const result = endedAt && outcome && outcome.at > endedAt - recentMs ? outcome : undefined;
+  return html`<${Login} ended=${!!endedAt} outcome=${result} onLogin=${(/** @type {api.Whoami} */ user) => set({ user })} />`;
+}
+
+/** @param {{ onDone: () => void }} p */
+function Logout({ onDone }) {
+  const { busy, error, attempt } = useAttempt();
+  const logOut = () => attempt(async () => {
     /** @type {api.Redirect | undefined} */
-    const provider = await request("login", { method: "DELETE" }).catch(() => undefined);
+    const provider = await request("login", { method: "DELETE", changes: false }); // it can safely be repeated
     if (provider) location.assign(provider.url); // to end the session there too
-    wasLoggedIn.current = false;
-    setUser(null);
-  }
-  return html`<${Frame} user=${user} onLogout=${logOut} />`;
+    onDone();
+  });
+  return html`
+    <button type="button" class="link" disabled=${busy} onClick=${logOut}>Log out</button>
+    <${Alert} of=${error && `The logout has failed, so try again. ${error}`} />`;
 }
 
 /** @param {{ user: api.Whoami, onLogout: () => void }} p */
@@ -95,7 +102,7 @@ function Header({ route, health, tags, onLogout }) {
       </nav>
       <div class="user">
         <span title=${`Tags: ${tags.join(", ")}`}><span class="unseen">Logged in as </span><${Name} of=${viewer.name} /></span>
-        <button type="button" class="link" onClick=${onLogout}>Log out</button>
+        <${Logout} onDone=${onLogout} />
       </div>
     </header>`;
 }

@@ -11,7 +11,7 @@ const states = {
   starting: [undefined, "Starting", "The current backup is not complete and verified yet."],
   running: ["good", "Running", ""],
   failing: ["bad", "Failing", ""],
-  paused: ["warn", "Paused", html`This cluster was restored. <code>understudy backup set</code> resumes its backups.`],
+  paused: ["warn", "Paused", html`This cluster was restored. <code>understudy go-live</code> resumes its backups.`],
   standby: [undefined, "Not on this site", "Only the primary takes backups."],
 };
 

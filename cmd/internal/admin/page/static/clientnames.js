@@ -1,27 +1,25 @@
 // Shows connections by the name that the client chose, or else by the client's address.
 
-import { html, useEffect, useRef, useState } from "./vendor.js";
+import { html } from "./vendor.js";
 import { apiPath, request } from "./http.js";
+import { useLive } from "./live.js";
 import { href } from "./router.js";
+import { useViewer } from "./viewer.js";
 import { Name } from "./components.js";
 
 /** @typedef {Map<string, string>} ClientNames by the broker's name of the connection */
 
-const retryMs = 10_000;
-
-/** Looks up client names whenever a connection is not known yet.
+/** Looks up client names whenever the connections change. It finds only those that the user may see.
  * @param {string} vhost @param {string[]} connections
  * @returns {ClientNames} */
 export function useClientNames(vhost, connections) {
-  const [known, setKnown] = useState(/** @type {ClientNames} */ (new Map()));
-  const requestedAt = useRef(0);
-  useEffect(() => {
-    if (connections.every((name) => known.has(name)) || Date.now() - requestedAt.current < retryMs) return;
-    requestedAt.current = Date.now();
-    request(apiPath("vhosts", vhost, "connections") + "?columns=name,user_provided_name,container_id,client_id").then(
-      (/** @type {api.Connection[]} */ list) => setKnown(new Map(list.map((c) => [c.name, clientName(c)]))), () => {});
-  });
-  return known;
+  /** @param {AbortSignal} signal */
+  async function load(signal) {
+    /** @type {api.Connection[]} */
+    const list = await request(apiPath("vhosts", vhost, "connections") + "?columns=name,user_provided_name,container_id,client_id", { signal });
+    return new Map(list.map((c) => [c.name, clientName(c)]));
+  }
+  return useLive(connections.length > 0 ? JSON.stringify([vhost, [...new Set(connections)].sort()]) : null, { load, once: true }).data ?? new Map();
 }
 
 /** @param {api.Connection} c */
@@ -31,6 +29,9 @@ export const clientName = (c) => c.user_provided_name || c.container_id || c.cli
  * @param {string} connection */
 export const peerOf = (connection) => connection.split(" -> ")[0];
 
-/** @param {{ connection: string, names: ClientNames }} p */
-export const ClientLink = ({ connection, names }) => html`
-  <a class="row" href=${href(["connections", connection])}><${Name} of=${names.get(connection) || peerOf(connection)} /></a>`;
+/** Names a client, with a link if the user may see its connection.
+ * @param {{ connection: string, names: ClientNames }} p */
+export function ClientLink({ connection, names }) {
+  const name = html`<${Name} of=${names.get(connection) || peerOf(connection)} />`;
+  return useViewer().monitor || names.has(connection) ? html`<a class="row" href=${href(["connections", connection])}>${name}</a>` : name;
+}

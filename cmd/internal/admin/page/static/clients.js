@@ -5,6 +5,7 @@ import { count, duration, nodeName, rateOf, time } from "./format.js";
 import { apiPath, now } from "./http.js";
 import { useLive } from "./live.js";
 import { href, navigate } from "./router.js";
+import { useViewer } from "./viewer.js";
 import { Badge, Bytes, Dotted, Elapsed, LoadError, Name, QueueLink, Rate, Section } from "./components.js";
 import { Table } from "./table.js";
 import { List, useVhostColumn } from "./list.js";
@@ -42,16 +43,19 @@ export function Connections({ route }) {
   return html`<${List} route=${route} path="connections" byUser caption="Connections" id=${["node", "name"]} columns=${columns} empty=${html`<${NoConnections} />`} />`;
 }
 
+const othersHidden = "Those of other users are shown only to users with the monitoring tag.";
+
 function NoConnections() {
+  const text = useViewer().monitor ? "No clients are connected." : `You have no connections. ${othersHidden}`;
   /** @type {import("./live.js").Live<api.Overview>} */
   const live = useLive("overview");
   const listener = ["amqp", "amqp/ssl"].map((p) => live.data?.listeners.find((l) => l.protocol === p)).find(Boolean);
-  return html`No clients are connected.${listener && html` This node listens at <code>${listener.protocol === "amqp" ? "amqp" : "amqps"}://${location.hostname}:${listener.port}/</code>.`}`;
+  return html`${text}${listener && html` This node listens at <code>${listener.protocol === "amqp" ? "amqp" : "amqps"}://${location.hostname}:${listener.port}/</code>.`}`;
 }
 
 /** @param {Props} p */
 export function Sessions({ route }) {
-  const vhostColumn = useVhostColumn(route);
+  const { monitor } = useViewer(), vhostColumn = useVhostColumn(route);
   /** @type {(import("./table.js").Column<api.Session> | false)[]} */
   const columns = [
     { title: "Session", cell: (s) => html`<a class="row" href=${href(["sessions", s.vhost, s.id], { user: s.user })}><${Name} of=${s.id} /></a>` },
@@ -63,7 +67,7 @@ export function Sessions({ route }) {
     { title: "", cell: (s) => html`<${CloseSession} label="Close" vhost=${s.vhost} id=${s.id} user=${s.user} />` },
   ];
   return html`<${List} route=${route} path="sessions" byUser caption="Named sessions" id=${["vhost", "user", "id"]} columns=${columns} empty=${html`
-    There are no named sessions. A client that sets the property <code>x-session-id</code> can reconnect and resume with its deliveries and exclusive queues.`} />`;
+    ${monitor ? "There are no named sessions." : `You have no named sessions. ${othersHidden}`} A client that sets the property <code>x-session-id</code> can reconnect and resume with its deliveries and exclusive queues.`} />`;
 }
 
 /** @param {api.Session} s */

@@ -41,10 +41,15 @@ export function Cluster({ health }) {
     <${Groups} groups=${groups} nodes=${health.status?.nodes} />`;
 }
 
-const Rename = () => html`
-  <${Action} title="Rename cluster" run=${(/** @type {FormData} */ form) => send("PUT", "cluster-name", { name: text(form, "name") })} notice="Cluster renamed.">
-    <${Field} title="Name" name="name" note="The header shows it. A standby has the name of its primary; the setting site-name tells the sites apart." />
-  </${Action}>`;
+function Rename() {
+  const path = "cluster-name";
+  /** @type {import("./live.js").Live<api.Name>} */
+  const { data: shown } = useLive(path);
+  return shown && html`
+    <${Action} title="Rename cluster" subject=${{ path, shown }} run=${(/** @type {FormData} */ form) => send("PUT", path, { name: text(form, "name") })} notice="Cluster renamed.">
+      <${Field} title="Name" name="name" value=${shown.name} note="The header shows it. A standby has the name of its primary; the setting site-name tells the sites apart." />
+    </${Action}>`;
+}
 
 /** @param {{ health: Health }} p */
 function Members({ health }) {
@@ -116,16 +121,24 @@ const Retention = ({ hold: h }) => html`
   ${h.state === "lost" ? html`<${Badge} tone="bad">exceeded</${Badge}>` : html`<${Bytes} of=${h.held_bytes} />`}
   <small>${h.state === "lost" ? "A new initial snapshot is needed." : h.left_bytes >= 0 && html`<${Bytes} of=${h.left_bytes} /> available`} ${h.reason}</small>`;
 
-/** @param {api.Status} [status] @returns {import("./table.js").Column<api.LinkHold>[]} */
-const retentionColumns = (status) => [
-  { title: "Log retention on this node", cell: (h) => html`<${Name} of=${status?.replication.find((r) => r.name === h.name)?.site ?? shortName(h.name)} />` },
+/** Names the site for which log is retained, whose cluster id ends the hold's name.
+ * @param {api.LinkHold} h @param {api.Link} link @param {api.Status} [status] */
+function holderOf(h, link, status) {
+  const site = status?.replication.find((r) => r.name === h.name)?.site ?? Object.entries(link.sites ?? {}).find(([id]) => h.name.endsWith(id))?.[1];
+  const former = h.name.match(/^former-source-(.*)/);
+  return former ? `${site ?? shortName(former[1])} (former primary)` : site ?? shortName(h.name);
+}
+
+/** @param {api.Link} link @param {api.Status} [status] @returns {import("./table.js").Column<api.LinkHold>[]} */
+const retentionColumns = (link, status) => [
+  { title: "Log retention on this node", cell: (h) => html`<${Name} of=${holderOf(h, link, status)} />` },
   { title: "Retained", long: true, cell: (h) => html`<${Retention} hold=${h} />` },
   { title: "Last read", number: true, minor: true, cell: (h) => ago(h.silent_seconds, "never") },
 ];
 
 /** @param {{ link: api.Link, status?: api.Status }} p */
 const PrimaryDetails = ({ link, status }) => html`
-  ${link.holds.length > 0 && html`<${Table} caption="Log retention for standbys and backups" rows=${link.holds} id=${["name"]} columns=${retentionColumns(status)} />`}
+  ${link.holds.length > 0 && html`<${Table} caption="Log retention for standbys and backups" rows=${link.holds} id=${["name"]} columns=${retentionColumns(link, status)} />`}
   ${status?.role === "primary" && html`<p class="quiet">${status.replication.length > 0
     ? html`To switch over, open this page on the standby, or run <code>understudy standby switchover</code> there.`
     : html`A standby at another site protects against the loss of this whole cluster. <code>understudy standby invite</code> sets one up.`}</p>`}`;

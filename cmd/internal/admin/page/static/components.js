@@ -3,6 +3,7 @@
 import { html } from "./vendor.js";
 import { bytes, duration, rate, time, visible } from "./format.js";
 import { secondsSince } from "./http.js";
+import { valueOf } from "./json.js";
 import { useTicker } from "./live.js";
 import { href } from "./router.js";
 
@@ -19,10 +20,10 @@ export const Name = ({ of, none = "(no name)" }) => (of === "" ? html`<span clas
  * @param {{ of: unknown }} p */
 export const Value = ({ of }) => html`<${Name} of=${typeof of === "string" ? of : JSON.stringify(of)} none='""' />`;
 
-/** Shows arguments or a policy's definition, one key per line.
+/** Shows arguments or a policy's definition, one key per line. A text that looks like another type is quoted.
  * @param {{ of?: Record<string, unknown> }} p */
 export const Pairs = ({ of }) => html`
-  <ul class="pairs">${Object.entries(of ?? {}).map(([key, value]) => html`<li key=${key}><span class="quiet"><${Name} of=${key} />:</span> <${Value} of=${value} /></li>`)}</ul>`;
+  <ul class="pairs">${Object.entries(of ?? {}).map(([key, value]) => html`<li key=${key}><span class="quiet"><${Name} of=${key} />:</span> <${Value} of=${typeof value === "string" && valueOf(value) !== undefined ? JSON.stringify(value) : value} /></li>`)}</ul>`;
 
 /** @param {{ vhost: string, name: string, row?: boolean }} p row: the link names a table row */
 export const QueueLink = ({ vhost, name, row }) => html`<a class=${row && "row"} href=${href(["queues", vhost, name])}><${Name} of=${name} /></a>`;
@@ -81,6 +82,10 @@ export const Status = ({ tone, label, children }) => html`<p class="status"><${B
 /** Shows items separated by dots, and skips empty ones.
  * @param {{ list: Child[] }} p */
 export const Dotted = ({ list }) => html`<span class="dotted">${list.filter(Boolean).map((x) => html`<span>${x}</span>`)}</span>`;
+
+/** Shows why an action or a preview has failed, if it has.
+ * @param {{ of?: string }} p */
+export const Alert = ({ of }) => of && html`<p class="error" role="alert">${of.split("\n").map(visible).join("\n")}</p>`;
 
 /** Explains why something cannot be shown.
  * @param {{ error: import("./http.js").RequestError, subject: string }} p subject: such as "this queue" */

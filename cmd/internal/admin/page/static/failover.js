@@ -5,7 +5,7 @@ import { counted, duration, time } from "./format.js";
 import { send } from "./http.js";
 import { refresh, useLive } from "./live.js";
 import { useViewer } from "./viewer.js";
-import { Badge, Name, Section, Status } from "./components.js";
+import { Alert, Badge, Name, Section, Status } from "./components.js";
 import { Table } from "./table.js";
 import { Action, Field, requireTypedName } from "./actions.js";
 import { Connections } from "./protection.js";
@@ -32,7 +32,7 @@ export function Failover() {
   const loss = plan.loss_seconds === null ? "The recovery point is unknown, so any number of messages may be lost."
     : plan.loss_seconds === 0 ? "No confirmed message is lost."
     : `Messages that the primary confirmed in the last ${duration(plan.loss_seconds)} may be lost.`;
-  const forced = !alive && (plan.next?.words.includes("--force") ?? false);
+  const forced = alive || (plan.next?.words.includes("--force") ?? false);
   /** @param {string} path @returns {import("./actions.js").Submit} */
   const start = (path) => async (form) => {
     requireTypedName(form, plan.source);
@@ -42,14 +42,14 @@ export function Failover() {
   const failOver = html`
     <div class="actions"><${Action} title="Fail over" danger onStandby run=${start(forced ? "link/promote?force=true" : "link/promote?wait=false")}>
       ${alive && html`<${Status} tone="bad" label="The primary is still running">It responded ${duration(plan.silent_seconds ?? 0)} ago. Both clusters may serve clients (split brain) until it is fenced.</${Status}>`}
-      ${forced && html`<${Status} tone="bad" label="This overrides automatic failover">Make sure that the primary is down. Otherwise both clusters may confirm messages.</${Status}>`}
+      ${forced && html`<${Status} tone="bad" label="This forces the promotion">Make sure that the primary is down. Otherwise both clusters may confirm messages.</${Status}>`}
       <p>This promotes the standby without the primary, and cannot be undone. ${loss}</p>${confirmation}
     </${Action}></div>`;
   return html`
     <div class="columns">
       <${Section} title="Switchover" id="switchover">
         ${step === "cancelled" && html`<${Status} tone="warn" label="Cancelled">The last switchover was cancelled.</${Status}>`}
-        ${plan.error && html`<p class="error" role="alert">${plan.error}</p>`}
+        <${Alert} of=${plan.error} />
         ${plan.planned ? html`<${Status} label="Possible now"><${Name} of=${plan.source} /> stops serving and this cluster becomes the primary. No message is lost.</${Status}>`
           : html`<${Status} tone="warn" label="Not possible">${plan.missing.join(" ")}</${Status}>`}
         <${Connections} counts=${plan.connections} />

@@ -6,7 +6,7 @@ import { apiPath, requireAbsent, send } from "./http.js";
 import { useLive } from "./live.js";
 import { href } from "./router.js";
 import { useViewer } from "./viewer.js";
-import { ExchangeLink, Name, Pairs, QueueLink, Section } from "./components.js";
+import { ExchangeLink, LoadError, Name, Pairs, QueueLink, Section } from "./components.js";
 import { Table } from "./table.js";
 import { List, useVhostColumn } from "./list.js";
 import { Action, Field, text, VhostField } from "./actions.js";
@@ -45,6 +45,9 @@ const save = (existing) => async (form) => {
   return send("PUT", path, { value });
 };
 
+/** @param {api.Parameter} u @returns {import("./actions.js").Subject} */
+const subjectOf = (u) => ({ path: apiPath("parameters", component, u.vhost, u.name), shown: u });
+
 /** @param {Record<string, unknown>} value */
 const optionsOf = (value) => Object.fromEntries(Object.entries(value).filter(([key]) => key !== "uri"));
 
@@ -58,6 +61,7 @@ function Upstreams({ route }) {
   const vhostColumn = useVhostColumn(route);
   /** @type {import("./live.js").Live<api.Parameter[]>} */
   const live = useLive(apiPath("parameters", component));
+  if (live.error) return html`<${LoadError} error=${live.error} subject="the upstreams" />`;
   /** @type {(import("./table.js").Column<api.Parameter> | false)[]} */
   const columns = [
     { title: "Upstream", cell: (u) => html`<b><${Name} of=${u.name} /></b><${URIs} of=${u.value.uri} />` },
@@ -65,10 +69,10 @@ function Upstreams({ route }) {
     { title: "Options", long: true, minor: true, cell: (u) => html`<${Pairs} of=${optionsOf(u.value)} />` },
     { title: "", cell: (u) => html`
       <span class="actions">
-        <${Action} title="Edit upstream" label="Edit" submitLabel="Save" run=${save(u)} notice="Upstream saved.">
+        <${Action} title="Edit upstream" label="Edit" submitLabel="Save" subject=${subjectOf(u)} run=${save(u)} notice="Upstream saved.">
           <p><${Name} of=${u.name} /> in vhost <${Name} of=${u.vhost} /></p><${UpstreamFields} value=${u.value} />
         </${Action}>
-        <${Action} title="Delete upstream" label="Delete" danger run=${() => send("DELETE", apiPath("parameters", component, u.vhost, u.name))} notice="Upstream deleted.">
+        <${Action} title="Delete upstream" label="Delete" danger subject=${subjectOf(u)} run=${() => send("DELETE", subjectOf(u).path)} notice="Upstream deleted.">
           <p>This deletes <${Name} of=${u.name} /> and stops its links. Messages that the upstream has buffered for a federated exchange are lost.</p>
         </${Action}>
       </span>` },

@@ -5,9 +5,9 @@
 const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const oneDigit = new Intl.NumberFormat("en", { minimumFractionDigits: 1, maximumFractionDigits: 1 });
 
-/** 12,345
+/** 12,345. A large number keeps its digits only as text.
  * @param {number} n */
-export const count = (n) => whole.format(n).replace("-", "−");
+export const count = (n) => whole.format(Number.isFinite(n) ? n : /** @type {any} */ (String(n ?? 0))).replace("-", "−");
 
 /** "1 queue", "2 queues"
  * @param {number} n @param {string} one @param {string} [many] */
@@ -55,6 +55,10 @@ export function time(ms) {
   const then = new Date(ms);
   return (then.toDateString() === new Date().toDateString() ? clock : day).format(then);
 }
+
+/** Writes the UTC times in a sentence of the server as elsewhere in the UI.
+ * @param {string} text */
+export const withLocalTimes = (text) => text.replace(/\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z/g, (utc) => time(Date.parse(utc)));
 
 /** Replaces control characters with their symbols, and other invisible characters with ␦.
  * @param {string} text */

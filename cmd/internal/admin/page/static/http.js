@@ -1,8 +1,10 @@
-// Requests to the node's HTTP API.
+// Requests to the node's HTTP API. Every failure is a RequestError, whose message is for the user.
 
-const readTimeoutMs = 10_000, writeTimeoutMs = 60_000;
+import { parseJSON } from "./json.js";
 
-/** An error with a message for the user: the server's reason, or a mistake in a form. */
+const readTimeoutMs = 10_000, writeTimeoutMs = 60_000, noResponse = 0;
+
+/** An error with a message for the user: the server's reason, a lost response, or a mistake in a form. */
 export class RequestError extends Error {
   /** @param {string} reason @param {number} [status] */
   constructor(reason, status = 400) {
@@ -11,9 +13,20 @@ export class RequestError extends Error {
   }
 }
 
+/** Returns whatever was thrown as a RequestError.
+ * @param {unknown} error */
+export const errorOf = (error) => (error instanceof RequestError ? error : new RequestError(`The web UI has failed: ${error}`));
+
 /** Reports whether repeating a request may succeed: the node was unreachable or unavailable.
  * @param {unknown} error */
-export const isTransient = (error) => !(error instanceof RequestError) || error.status >= 500;
+export const isTransient = (error) => errorOf(error).status === noResponse || errorOf(error).status >= 500;
+
+/** Returns a function that throws the error for a response that did not arrive whole.
+ * @param {boolean} changes whether the request may have changed something @returns {() => never} */
+const lost = (changes) => () => {
+  throw new RequestError(changes ? "The node did not respond. Check whether the change was applied before you try again."
+    : "The node is unreachable.", noResponse);
+};
 
 /** The event that is dispatched when the server no longer accepts the login. */
 export const loginEnded = "login-ended";
@@ -31,25 +44,31 @@ export const secondsSince = (ms) => Math.max(0, now() - ms) / 1000;
  * @param {...string} names */
 export const apiPath = (...names) => names.map((name) => encodeURIComponent(name) + (name === "." || name === ".." ? ";" : "")).join("/");
 
-/** @typedef {{ method?: string, body?: unknown, headers?: Record<string, string>, signal?: AbortSignal, timeoutMs?: number }} Options */
+/** @typedef {object} Options
+ * @property {string} [method]
+ * @property {unknown} [body] a Blob is sent as it is, and anything else as JSON
+ * @property {Record<string, string>} [headers]
+ * @property {AbortSignal} [signal]
+ * @property {number} [timeoutMs]
+ * @property {boolean} [changes] the request may change something; by default all but a GET may */
 
 /** Sends a request and returns its JSON. URLs are relative, so the UI works below any path.
  * @param {string} path below api/ @param {Options} [options]
  * @returns {Promise<any>} */
-export async function request(path, { method = "GET", body, headers, signal, timeoutMs = readTimeoutMs } = {}) {
+export async function request(path, { method = "GET", body, headers, signal, timeoutMs = readTimeoutMs, changes = method !== "GET" } = {}) {
   const timeout = AbortSignal.timeout(timeoutMs);
   const response = await fetch("api/" + path, {
     method,
     headers: { "Understudy-Page": "1", ...(method !== "GET" && { "Content-Type": "application/json" }), ...headers },
-    body: body === undefined ? undefined : JSON.stringify(body),
+    body: body instanceof Blob ? body : JSON.stringify(body),
     signal: signal ? AbortSignal.any([signal, timeout]) : timeout,
-  });
+  }).catch(lost(changes));
   if (response.status < 500) { // a 5xx may come from a proxy with another clock
     const offset = Date.parse(response.headers.get("Date") ?? "") - Date.now();
     clockOffsetMs = Math.abs(offset) > 2_000 ? offset : 0; // the header has whole seconds
   }
   if (response.status === 201 || response.status === 204) return undefined;
-  if (response.ok) return response.json();
+  if (response.ok) return response.text().then(parseJSON).catch(lost(changes));
   throw await refusalOf(path, response);
 }
 
@@ -57,15 +76,16 @@ export async function request(path, { method = "GET", body, headers, signal, tim
  * @param {string} path below api/ @param {AbortSignal} signal
  * @returns {AsyncGenerator<any>} */
 export async function* requestLines(path, signal) {
-  const response = await fetch("api/" + path, { headers: { "Understudy-Page": "1" }, signal });
+  const response = await fetch("api/" + path, { headers: { "Understudy-Page": "1" }, signal }).catch(lost(false));
   if (!response.ok || !response.body) throw await refusalOf(path, response);
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  const read = () => reader.read().catch(lost(false));
   let rest = "";
-  for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+  for (let chunk = await read(); !chunk.done; chunk = await read()) {
     const lines = chunk.value.split("\n");
     lines[0] = rest + lines[0];
     rest = lines.pop() ?? "";
-    yield* lines.map((line) => JSON.parse(line));
+    yield* lines.map(parseJSON);
   }
 }
 
@@ -81,14 +101,17 @@ async function refusalOf(path, response) {
  * @param {string} method @param {string} path @param {unknown} [body] @param {Record<string, string>} [headers] */
 export const send = (method, path, body, headers) => request(path, { method, body, headers, timeoutMs: writeTimeoutMs });
 
+/** Sends a request that has the form of a change, but changes nothing, such as a dry run.
+ * @param {string} method @param {string} path @param {unknown} [body] */
+export const tryOut = (method, path, body) => request(path, { method, body, timeoutMs: writeTimeoutMs, changes: false });
+
+/** Returns an object, or undefined if it does not exist.
+ * @param {string} path */
+export const lookUp = (path) => request(path).catch((error) => (error.status === 404 ? undefined : Promise.reject(error)));
+
 /** Throws if an object exists, because a PUT would silently replace it.
- * @param {string} path @param {string} description such as "A queue with this name" */
-export async function requireAbsent(path, description) {
-  try {
-    await request(path);
-  } catch (error) {
-    if (error instanceof RequestError && error.status === 404) return;
-    throw error;
-  }
-  throw new RequestError(`${description} already exists.`);
+ * @param {string} path @param {string} description such as "A queue with this name"
+ * @param {(response: any) => unknown} [pick] finds the object, if the path has several */
+export async function requireAbsent(path, description, pick = (x) => x) {
+  if (pick(await lookUp(path)) !== undefined) throw new RequestError(`${description} already exists.`);
 }

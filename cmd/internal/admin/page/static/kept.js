@@ -13,7 +13,7 @@ export function KeptInHistory({ searchable = true }) {
   return html`
     <p class="quiet">
       Removed messages stay in the message history, with their bodies, for about ${duration(historySeconds)}, or less if its space runs short.
-      ${" "}${searchable ? "Until then they can be found under Messages, and published again."
+      ${" "}${searchable ? "Until then they can be found under Messages, and an administrator can publish them again."
         : "A deleted vhost cannot be searched, so only a backup can bring them back."}
     </p>`;
 }

@@ -2,7 +2,8 @@
 
 import { html } from "./vendor.js";
 import { count } from "./format.js";
-import { apiPath, send } from "./http.js";
+import { apiPath, requireAbsent, send } from "./http.js";
+import { parseNumber } from "./json.js";
 import { useLive } from "./live.js";
 import { useViewer } from "./viewer.js";
 import { LoadError, Name, Section } from "./components.js";
@@ -25,10 +26,14 @@ function LimitsOf({ kind, title, names, editable }) {
   const live = useLive(`${kind}-limits`);
   if (live.error) return html`<${LoadError} error=${live.error} subject="this list" />`;
   const rows = live.data?.flatMap((x) => Object.entries(x.value).map(([name, value]) => ({ owner: x[kind], name, value })));
-  /** @type {import("./actions.js").Submit} */
-  const save = async (form) => {
-    if (kind === "user") await requireUser(text(form, kind));
-    return send("PUT", apiPath(`${kind}-limits`, text(form, kind), text(form, "name")), { value: Number(text(form, "value")) });
+  /** @param {Partial<Limit> & { owner: string, name: string }} l @returns {import("./actions.js").Subject} */
+  const subjectOf = (l) => ({ path: apiPath(`${kind}-limits`, l.owner), shown: l.value, pick: (list) => list?.[0]?.value[l.name] });
+  /** @param {Limit} [existing] @returns {import("./actions.js").Submit} */
+  const save = (existing) => async (form) => {
+    const l = existing ?? { owner: text(form, kind), name: text(form, "name") }, { path, pick } = subjectOf(l);
+    if (kind === "user") await requireUser(l.owner);
+    if (!existing) await requireAbsent(path, "This limit, which you can edit in the list,", pick);
+    return send("PUT", `${path}/${l.name}`, { value: parseNumber(text(form, "value")) });
   };
   /** @type {(import("./table.js").Column<Limit> | false)[]} */
   const columns = [
@@ -36,13 +41,19 @@ function LimitsOf({ kind, title, names, editable }) {
     { title: "Limit", long: true, cell: (l) => l.name },
     { title: "Value", number: true, cell: (l) => (l.value < 0 ? "unlimited" : count(l.value)) },
     editable && { title: "", cell: (l) => html`
-      <${Action} title="Remove limit" label="Remove" run=${() => send("DELETE", apiPath(`${kind}-limits`, l.owner, l.name))} notice="Limit removed.">
-        <p>The ${kind} <${Name} of=${l.owner} /> will no longer have the limit ${l.name}.</p>
-      </${Action}>` },
+      <span class="actions">
+        <${Action} title="Edit limit" label="Edit" submitLabel="Save" subject=${subjectOf(l)} run=${save(l)} notice="Limit saved.">
+          <p>${l.name} of the ${kind} <${Name} of=${l.owner} /></p>
+          <${Field} title="Value" name="value" type="number" value=${String(l.value)} />
+        </${Action}>
+        <${Action} title="Remove limit" label="Remove" subject=${subjectOf(l)} run=${() => send("DELETE", apiPath(`${kind}-limits`, l.owner, l.name))} notice="Limit removed.">
+          <p>The ${kind} <${Name} of=${l.owner} /> will no longer have the limit ${l.name}.</p>
+        </${Action}>
+      </span>` },
   ];
   return html`
     <${Section} title=${`${title} limits`} id=${kind + "-limits"} aside=${editable && html`
-      <span class="actions end"><${Action} title=${`Set ${kind} limit`} run=${save} notice="Limit set.">
+      <span class="actions end"><${Action} title=${`Set ${kind} limit`} run=${save()} notice="Limit set.">
         <${kind === "vhost" ? VhostField : UserField} />
         <div class="side-by-side"><${Select} title="Limit" name="name" options=${names} /><${Field} title="Value" name="value" type="number" /></div>
       </${Action}></span>`}>

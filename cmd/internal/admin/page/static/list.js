@@ -55,7 +55,8 @@ export function Search({ route, label = "Search by name" }) {
  * @param {{ route: Route, value?: string }} p value: the selection, if "All" is not offered */
 export function VhostFilter({ route, value }) {
   const { vhosts } = useViewer();
-  const onChange = (/** @type {{ currentTarget: HTMLSelectElement }} */ e) => navigate([route.path[0], e.currentTarget.value].filter(Boolean));
+  const query = { ...Object.fromEntries(route.query), page: "", exchange: "" }; // these two belong to one vhost
+  const onChange = (/** @type {{ currentTarget: HTMLSelectElement }} */ e) => navigate([route.path[0], e.currentTarget.value].filter(Boolean), query);
   return vhosts.length > 1 && html`
     <label class="choice">Vhost
       <select value=${value ?? route.path[1] ?? ""} onChange=${onChange}>

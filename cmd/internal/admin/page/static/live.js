@@ -1,7 +1,7 @@
-// Polling: hooks that keep data current while the page is visible, and report when it is not.
+// Loading: useLive fetches the data of every page and dialog, keeps it current, and reports when it is not.
 
 import { useEffect, useState } from "./vendor.js";
-import { isTransient, now, request, RequestError } from "./http.js";
+import { errorOf, isTransient, now, request } from "./http.js";
 
 const defaultIntervalMs = 5_000, slowestIntervalMs = 15_000, retryMs = 2_000;
 const refreshEvent = "refresh", failureEvent = "poll-failure";
@@ -45,13 +45,16 @@ export function useFailure() {
  * @property {T} [data] the last response
  * @property {string} [path] the path that data or error belongs to
  * @property {number} [at] when data arrived, Unix ms on the node's clock
- * @property {RequestError} [error] the server refused the request
- * @property {boolean} [failed] the last request got no usable response, so data is stale */
+ * @property {import("./http.js").RequestError} [error] the server refused the request
+ * @property {string} [failed] why the last request got no usable response, so that data is stale */
 
 /** @template T
  * @typedef {object} PollOptions
  * @property {number} [intervalMs]
  * @property {number} [timeoutMs]
+ * @property {boolean} [once] the data is a preview, which must not change: it is loaded until that succeeds, and never again
+ * @property {(signal: AbortSignal, show: (part: T) => void) => Promise<T>} [load] replaces the GET. The path then only
+ *   identifies the data, and must change with all that load depends on.
  * @property {{ next: (old: T) => string, merge: (old: T, added: T) => T }} [incremental] requests only what is new */
 
 /** Polls a path. When the path changes, the old data stays until the new data arrives; give the
@@ -70,38 +73,40 @@ export function useLive(path, options = {}) {
  * @template T
  * @param {string} path @param {PollOptions<T>} options
  * @param {(update: (old: Live<T>) => Live<T>) => void} set */
-function poll(path, { intervalMs = defaultIntervalMs, timeoutMs, incremental }, set) {
+function poll(path, { intervalMs = defaultIntervalMs, timeoutMs, once, load, incremental }, set) {
   const stop = new AbortController(), { signal } = stop;
-  let timer = 0, busy = false, again = false, at = now();
+  let timer = 0, busy = false, again = false, settled = false, at = now();
   /** @type {T | undefined} */
   let data;
-  async function load() { // returns the delay before the next request
+  const show = (/** @type {T} */ part) => signal.aborted || set(() => ({ data: part, path }));
+  async function attempt() { // returns the delay before the next request
     const start = performance.now();
     try {
-      const body = await request(incremental && data ? incremental.next(data) : path, { signal, timeoutMs });
+      const body = await (load?.(signal, show) ?? request(incremental && data ? incremental.next(data) : path, { signal, timeoutMs }));
       if (signal.aborted) return 0;
       data = incremental && data ? incremental.merge(data, body) : body;
       at = now();
       set(() => ({ data, path, at }));
-      recordFailure(stop, null);
-    } catch (error) {
+    } catch (thrown) {
       if (signal.aborted) return 0;
+      const error = errorOf(thrown);
       if (isTransient(error)) {
-        set((old) => ({ ...old, failed: true }));
-        recordFailure(stop, { since: at, reason: error instanceof RequestError ? error.message : "The node is unreachable." });
+        set((old) => ({ ...old, failed: error.message }));
+        recordFailure(stop, { since: at, reason: error.message });
         return retryMs;
       }
-      set(() => ({ error: /** @type {RequestError} */ (error), path }));
-      recordFailure(stop, null);
+      set(() => ({ error, path }));
     }
+    recordFailure(stop, null);
+    settled = !!once;
     return timeoutMs ? intervalMs : Math.max(intervalMs, Math.min(10 * (performance.now() - start), slowestIntervalMs));
   }
   async function run() {
     clearTimeout(timer);
     again = busy; // the response under way may predate a change
-    if (busy) return;
+    if (busy || settled) return;
     busy = true;
-    const delay = await load();
+    const delay = await attempt();
     busy = false;
     if (!signal.aborted) timer = again ? setTimeout(run) : setTimeout(runIfWanted, delay);
   }

@@ -1,6 +1,6 @@
 // Browses a queue's ready messages without delivering them.
 
-import { html, useRef } from "./vendor.js";
+import { html } from "./vendor.js";
 import { count, visible } from "./format.js";
 import { useLive } from "./live.js";
 import { withQuery } from "./router.js";
@@ -27,12 +27,10 @@ export function ReadyMessages({ path, route, stream }) {
   /** @type {import("./live.js").Live<api.Peeked>} */
   const live = useLive(`${path}/messages?from=${from}&count=${pageSize}&truncate=${payloadBytesMax}`);
   const list = live.data?.messages, total = live.data?.total ?? 0;
-  const sawDeadLetters = useRef(false); // stays set, so that the result of sending them back stays visible
-  sawDeadLetters.current ||= !!list?.some((m) => m.properties.headers?.["x-first-death-queue"]);
   const link = (/** @type {number} */ to, /** @type {string} */ text) => html`<a href=${withQuery(route, { from: to > 0 ? String(to) : "" })}>${text}</a>`;
   if (live.error) return live.error.status !== 404 && html`<${Section} title="Ready messages" id="ready"><${LoadError} error=${live.error} subject="these messages" /></${Section}>`;
   return html`
-    ${sawDeadLetters.current && !stream && html`<${DeadLetters} path=${path} />`}
+    ${!stream && html`<${DeadLetters} path=${path} />`}
     <${Section} title="Ready messages" id="ready" aside=${html`<span class="quiet">Browsing does not consume or requeue them.</span>`}>
       <${Table} caption="Ready messages in delivery order" rows=${list} id=${["number"]} query=${live.path} columns=${columnsOf(vhost, queue, stream)}
         empty=${total > 0 ? html`There is no message at this position. ${link(0, "Go to the first message")}` : "There are no ready messages."} />

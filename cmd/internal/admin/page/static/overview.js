@@ -33,7 +33,7 @@ export function Overview({ health }) {
       ${status?.role === "standby" ? html`<p>This cluster is a standby and serves no clients. ${monitor && html`<a href=${href(["cluster"])}>Switchover and failover</a>`}</p>`
         : html`<${StuckQueues} />`}
     </${Verdict}>
-    <${Figures} list=${figures(o)} />
+    <${Figures} list=${figures(o, monitor)} />
     ${o?.object_totals.queues === 0 && html`<div class="empty"><${QuickStart} /></div>`}
     ${monitor ? html`
       <${Protection} health=${health} />
@@ -44,8 +44,8 @@ export function Overview({ health }) {
       </div>` : html`<${Section} title="Your vhosts in the last ten minutes" id="history"><${MessageCharts} series=${recent} /></${Section}>`}`;
 }
 
-/** @param {api.Overview | undefined} o */
-function figures(o) {
+/** @param {api.Overview | undefined} o @param {boolean} monitor */
+function figures(o, monitor) {
   const rate = (/** @type {string} */ title, /** @type {string[]} */ ...names) => (
     { title, value: o && html`<${Rate} of=${names.reduce((sum, name) => sum + rateOf(o.message_stats, name), 0)} />` });
   const length = (/** @type {string} */ title, /** @type {string} */ sort) => (
@@ -55,7 +55,7 @@ function figures(o) {
     { ...length("Ready", "messages_ready"), note: retained ? html`<a href=${href(["retained"])}>${count(retained)} retained</a>` : "" },
     length("Unacked", "messages_unacknowledged"),
     rate("Published", "publish"), rate("Delivered", "deliver_get"), rate("Redelivered", "redeliver"), rate("Unroutable", "return_unroutable", "drop_unroutable"),
-    { title: "Connections", value: o && count(o.object_totals.connections), note: o && counted(o.object_totals.consumers, "consumer"), href: href(["connections"]) },
+    { title: monitor ? "Connections" : "Your connections", value: o && count(o.object_totals.connections), note: o && counted(o.object_totals.consumers, "consumer"), href: href(["connections"]) },
     { title: "Queues", value: o && count(o.object_totals.queues), href: href(["queues"]) },
   ];
 }

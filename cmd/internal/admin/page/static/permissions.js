@@ -1,7 +1,7 @@
 // Permissions and topic permissions.
 
 import { html } from "./vendor.js";
-import { apiPath, send } from "./http.js";
+import { apiPath, requireAbsent, send } from "./http.js";
 import { Name } from "./components.js";
 import { List } from "./list.js";
 import { Action, Field, text, VhostField } from "./actions.js";
@@ -20,18 +20,22 @@ const pattern = (text) => html`<code><${Name} of=${text} none="none" /></code>`;
 export function Permissions({ route }) {
   const kind = route.path[0], topic = kind === "topic-permissions", noun = topic ? "topic permissions" : "permissions";
   const operations = topic ? ["write", "read"] : ["configure", "write", "read"];
+  /** @param {Row} p @returns {import("./actions.js").Subject} */
+  const subjectOf = (p) => ({
+    path: apiPath(kind, p.vhost, p.user), shown: p, pick: topic ? (list) => list?.find((/** @type {Row} */ x) => x.exchange === p.exchange) : undefined,
+  });
   /** @param {Row} [existing] @returns {import("./actions.js").Submit} */
   const save = (existing) => async (form) => {
-    const field = (/** @type {string} */ name) => existing?.[name] ?? text(form, name);
-    await requireUser(field("user"));
-    return send("PUT", apiPath(kind, field("vhost"), field("user")), {
-      ...(topic && { exchange: field("exchange") }), ...Object.fromEntries(operations.map((op) => [op, text(form, op)])),
-    });
+    const row = existing ?? { vhost: text(form, "vhost"), user: text(form, "user"), exchange: text(form, "exchange") };
+    const { path, pick } = subjectOf(row);
+    await requireUser(row.user);
+    if (!existing) await requireAbsent(path, `An entry for this user and ${topic ? "exchange" : "vhost"}, which you can edit in the list,`, pick);
+    return send("PUT", path, { ...(topic && { exchange: row.exchange }), ...Object.fromEntries(operations.map((op) => [op, text(form, op)])) });
   };
   const patternFields = (/** @type {Row} */ row) => html`
     ${operations.map((op) => html`<${Field} key=${op} title=${capitalized(op)} name=${op} value=${row[op] ?? ".*"} optional />`)}
     <p class="quiet">Each is a regular expression for ${topic ? "routing keys" : "queue and exchange names"}: <code>.*</code> allows all, <code>^$</code> none.</p>`;
-  const subject = (/** @type {Row} */ p) => html`<${Name} of=${p.user} /> in vhost <${Name} of=${p.vhost} />${topic && html`, exchange <${Name} of=${p.exchange} none="(default)" />`}`;
+  const described = (/** @type {Row} */ p) => html`<${Name} of=${p.user} /> in vhost <${Name} of=${p.vhost} />${topic && html`, exchange <${Name} of=${p.exchange} none="(default)" />`}`;
   /** @type {(import("./table.js").Column<Row> | false)[]} */
   const columns = [
     { title: "User", cell: (p) => html`
@@ -42,13 +46,13 @@ export function Permissions({ route }) {
     ...operations.map((op) => ({ title: capitalized(op), long: true, minor: true, cell: (/** @type {Row} */ p) => pattern(p[op]) })),
     { title: "", cell: (p) => html`
       <span class="actions">
-        <${Action} title=${`Edit ${noun}`} label="Edit" submitLabel="Save" run=${save(p)} notice="Permissions saved."><p>${subject(p)}</p>${patternFields(p)}</${Action}>
+        <${Action} title=${`Edit ${noun}`} label="Edit" submitLabel="Save" subject=${subjectOf(p)} run=${save(p)} notice="Permissions saved."><p>${described(p)}</p>${patternFields(p)}</${Action}>
         ${topic ? html`
-          <${Action} title="Remove topic permissions" label="Remove" danger run=${() => send("DELETE", apiPath(kind, p.vhost, p.user, p.exchange))} notice="Topic permissions removed.">
-            <p>This removes the restriction for ${subject(p)}. The user can then publish and bind with any routing key there.</p>
+          <${Action} title="Remove topic permissions" label="Remove" danger subject=${subjectOf(p)} run=${() => send("DELETE", apiPath(kind, p.vhost, p.user, p.exchange))} notice="Topic permissions removed.">
+            <p>This removes the restriction for ${described(p)}. The user can then publish and bind with any routing key there.</p>
           </${Action}>` : html`
-          <${Action} title="Revoke permissions" label="Revoke" danger run=${() => send("DELETE", apiPath(kind, p.vhost, p.user))} notice="Permissions revoked.">
-            <p>This revokes all access of ${subject(p)}.</p>
+          <${Action} title="Revoke permissions" label="Revoke" danger subject=${subjectOf(p)} run=${() => send("DELETE", apiPath(kind, p.vhost, p.user))} notice="Permissions revoked.">
+            <p>This revokes all access of ${described(p)}.</p>
           </${Action}>`}
       </span>` },
   ];

@@ -2,6 +2,7 @@
 
 import { html } from "./vendor.js";
 import { apiPath, RequestError, requireAbsent, send } from "./http.js";
+import { parseNumber } from "./json.js";
 import { useViewer } from "./viewer.js";
 import { Name, Pairs } from "./components.js";
 import { List, useVhostColumn } from "./list.js";
@@ -18,13 +19,14 @@ export function Policies({ route }) {
   const viewer = useViewer(), kind = route.path[0], operator = kind === "operator-policies";
   const editable = operator ? viewer.admin : viewer.policymaker, noun = operator ? "operator policy" : "policy";
   const vhostColumn = useVhostColumn(route);
+  const subjectOf = (/** @type {api.Policy} */ p) => ({ path: apiPath(kind, p.vhost, p.name), shown: p });
   /** @param {api.Policy} [existing] @returns {import("./actions.js").Submit} */
   const save = (existing) => async (form) => {
     const path = apiPath(kind, existing?.vhost ?? text(form, "vhost"), existing?.name ?? text(form, "name"));
     const definition = settingsOf(form, "definition");
     if (Object.keys(definition).length === 0) throw new RequestError("Add at least one setting to the definition.");
     if (!existing) await requireAbsent(path, "A policy with this name");
-    return send("PUT", path, { pattern: text(form, "pattern"), "apply-to": text(form, "target"), priority: Number(text(form, "priority")), definition });
+    return send("PUT", path, { pattern: text(form, "pattern"), "apply-to": text(form, "target"), priority: parseNumber(text(form, "priority")), definition });
   };
   /** @type {(import("./table.js").Column<api.Policy> | false)[]} */
   const columns = [
@@ -36,11 +38,11 @@ export function Policies({ route }) {
     { title: "Priority", number: true, minor: true, cell: (p) => p.priority },
     editable && { title: "", cell: (p) => html`
       <span class="actions">
-        <${Action} title=${`Edit ${noun}`} label="Edit" submitLabel="Save" run=${save(p)} notice="Policy saved.">
+        <${Action} title=${`Edit ${noun}`} label="Edit" submitLabel="Save" subject=${subjectOf(p)} run=${save(p)} notice="Policy saved.">
           <p><${Name} of=${p.name} /> in vhost <${Name} of=${p.vhost} /></p>
           <${PolicyFields} policy=${p} operator=${operator} />
         </${Action}>
-        <${Action} title=${`Delete ${noun}`} label="Delete" danger run=${() => send("DELETE", apiPath(kind, p.vhost, p.name))} notice="Policy deleted.">
+        <${Action} title=${`Delete ${noun}`} label="Delete" danger subject=${subjectOf(p)} run=${() => send("DELETE", apiPath(kind, p.vhost, p.name))} notice="Policy deleted.">
           <p>These settings of <${Name} of=${p.name} /> will no longer apply. A matching ${noun} with a lower priority may take its place.</p>
           <${Pairs} of=${p.definition} />
         </${Action}>

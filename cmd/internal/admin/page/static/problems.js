@@ -1,7 +1,7 @@
 // The list of problems, and the warnings that an administrator has accepted.
 
 import { html } from "./vendor.js";
-import { request, RequestError, send } from "./http.js";
+import { lookUp, send } from "./http.js";
 import { useViewer } from "./viewer.js";
 import { Section } from "./components.js";
 import { Action } from "./actions.js";
@@ -13,7 +13,7 @@ const acceptable = ["port-without-tls", "guest", "not-encrypted"]; // the server
 /** Adds a problem's id to the accepted warnings, or removes it.
  * @param {string} id @param {boolean} accepted */
 async function setAccepted(id, accepted) {
-  const { value } = await request(parameter).catch((error) => (error instanceof RequestError && error.status === 404 ? {} : Promise.reject(error)));
+  const { value } = await lookUp(parameter) ?? {};
   const others = Array.isArray(value) ? value.filter((x) => x !== id) : [];
   return send("PUT", parameter, { value: accepted ? [...others, id] : others });
 }

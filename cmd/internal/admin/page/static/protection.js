@@ -1,7 +1,7 @@
 // Renders /api/link/protection: what the loss of the primary's site would cost now.
 
 import { html } from "./vendor.js";
-import { count, duration } from "./format.js";
+import { count, duration, withLocalTimes } from "./format.js";
 import { useLive } from "./live.js";
 import { Name, Section, Status } from "./components.js";
 import { Table } from "./table.js";
@@ -44,7 +44,7 @@ function Cost({ of: p }) {
     ${worstFirst.length > shownVhosts && html`<p class="quiet">The other vhosts lose no more than these.</p>`}
     <${Connections} counts=${p.connections} />
     <p>Last good backup: ${p.backup_age_seconds === null ? "none known" : `${duration(p.backup_age_seconds)} ago`}.</p>
-    ${p.last_promotion && html`<p><${Name} of=${p.last_promotion} /></p>`}`;
+    ${p.last_promotion && html`<p><${Name} of=${withLocalTimes(p.last_promotion)} /></p>`}`;
 }
 
 /** @param {{ counts?: api.PlanConnections | null }} p */

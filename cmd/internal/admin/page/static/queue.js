@@ -13,12 +13,16 @@ import { MessageCharts } from "./chart.js";
 import { ClientLink, useClientNames } from "./clientnames.js";
 import { isCustomTag, stuckSeconds, Unacked } from "./unacked.js";
 import { MessageGroups } from "./messagegroups.js";
-import { MoveMessages } from "./deadletters.js";
+import { MoveMessages, Purge } from "./deadletters.js";
 import { ReadyMessages } from "./messages.js";
 import { QueueHistory } from "./find.js";
 import { Bindings } from "./bindings.js";
 import { Publish } from "./publish.js";
 import { KeptInHistory } from "./kept.js";
+
+/** Reports whether the user may change a queue. Only its own connection may change an exclusive one.
+ * @param {api.QueueDetails} q @param {string} permission */
+const mayChange = (q, permission) => !q.exclusive && q.may.includes(permission);
 
 /** @param {{ route: import("./router.js").Route }} p */
 export function Queue({ route }) {
@@ -43,8 +47,8 @@ export function Queue({ route }) {
       ${q.message_groups && html`<${MessageGroups} vhost=${vhost} path=${path} counts=${q.message_groups} />`}
       ${!stream && html`<${Unacked} vhost=${vhost} live=${unacked} total=${q.messages_unacknowledged} />`}
       <${Consumers} queue=${q} />
-      <${Bindings} title="Bindings" vhost=${vhost} end=${{ destination: name, destination_type: "queue" }} editable=${q.may.includes("write")} />
-      <${ReadyMessages} path=${path} route=${route} stream=${stream} />
+      <${Bindings} title="Bindings" vhost=${vhost} end=${{ destination: name, destination_type: "queue" }} editable=${mayChange(q, "write")} />
+      ${!q.exclusive && html`<${ReadyMessages} path=${path} route=${route} stream=${stream} />`}
       ${!stream && html`<${QueueHistory} vhost=${vhost} queue=${name} />`}
       <${Section} title="Arguments and policies" id="settings">
         <dl class="facts">
@@ -58,23 +62,20 @@ export function Queue({ route }) {
 /** @param {{ queue: api.QueueDetails, path: string }} p */
 function QueueActions({ queue: q, path }) {
   const name = html`<${Name} of=${q.name} />`, stream = q.type === "stream";
-  const configure = q.may.includes("configure"), removable = q.may.includes("read") && !stream, ready = q.messages_ready;
+  const configure = mayChange(q, "configure"), removable = mayChange(q, "read") && !stream;
+  const queued = q.messages > q.messages_unacknowledged;
   return html`
     <div class="actions">
       ${q.may.includes("write") && html`<${Publish} vhost=${q.vhost} queue=${q.name} />`}
-      ${removable && html`<${MoveMessages} path=${path} ready=${ready} />`}
+      ${removable && html`<${MoveMessages} path=${path} offered=${queued} />`}
       ${configure && !stream && (q.paused ? html`<${Action} key="resume" title="Resume delivery" run=${() => send("PUT", path + "/resume")} notice="Delivery resumed." />` : html`
         <${Action} key="pause" title="Pause delivery" run=${() => send("PUT", path + "/pause")} notice="Delivery paused.">
           <p>Consumers of ${name} receive no messages until you resume delivery. The queue still accepts publishes.</p>
         </${Action}>`)}
-      ${removable && ready > 0 && html`
-        <${Action} title="Purge queue" label="Purge" danger run=${() => send("DELETE", path + "/contents")} notice="Queue purged.">
-          <p>This deletes ${counted(ready, "ready message")} from ${name}. Unacked messages stay.</p>
-          <${KeptInHistory} />
-        </${Action}>`}
+      ${removable && html`<${Purge} path=${path} offered=${queued} />`}
       ${configure && html`
         <${Action} title="Delete queue" label="Delete" danger run=${() => send("DELETE", path)} onDone=${() => navigate(["queues"])} notice="Queue deleted.">
-          <p>This deletes ${name} with ${counted(q.messages, "message")} and all its bindings${q.consumers > 0 && `, and cancels ${counted(q.consumers, "consumer")}`}.</p>
+          <p>This deletes ${name} with all its messages (${count(q.messages)} at present) and bindings${q.consumers > 0 && `, and cancels ${counted(q.consumers, "consumer")}`}.</p>
           ${stream ? html`<p class="quiet">The message history keeps only those of a stream's messages that were published recently.</p>` : html`<${KeptInHistory} />`}
         </${Action}>`}
     </div>`;

@@ -1,10 +1,11 @@
 // Removes, moves, cancels and releases single messages. A dialog shows a dry run, and then acts on exactly its messages.
 
-import { html, useEffect, useRef, useState } from "./vendor.js";
+import { html, useLayoutEffect, useRef, useState } from "./vendor.js";
 import { count, counted } from "./format.js";
-import { apiPath, RequestError, send } from "./http.js";
+import { apiPath, RequestError, send, tryOut } from "./http.js";
+import { useLive } from "./live.js";
 import { href } from "./router.js";
-import { Name, Section } from "./components.js";
+import { Alert, Name, Section } from "./components.js";
 import { Action, Field, messageOf, Select, text } from "./actions.js";
 import { KeptInHistory } from "./kept.js";
 
@@ -32,7 +33,7 @@ async function request(vhost, verb, selection, dry, rows, proceed = () => true) 
   /** @type {api.Repaired | undefined} */
   let part;
   do {
-    part = await send("POST", `${apiPath(verbs[verb].route, vhost, verb)}?dry-run=${dry}`, { ...selection, after: part?.next });
+    part = await (dry ? tryOut : send)("POST", `${apiPath(verbs[verb].route, vhost, verb)}?dry-run=${dry}`, { ...selection, after: part?.next });
     for (const m of part?.messages ?? []) rows.set(m.handle, m);
     if (part?.error) throw new RequestError(part.error);
   } while (part?.next && proceed());
@@ -81,19 +82,15 @@ export function Repair({ vhost, verb, selection, label = verbs[verb].label }) {
 /** Shows the dry run of an action. A move has no destination yet, and selects like a removal.
  * @param {{ vhost: string, verb: Verb, selection: api.MessageSelection, onPlan: (plan: Rows | null) => void }} p */
 function Plan({ vhost, verb, selection, onPlan }) {
-  const [{ plan, error }, set] = useState({ plan: /** @type {Rows | null} */ (null), error: "" });
-  useEffect(() => {
-    let shown = true;
+  /** @param {AbortSignal} signal @returns {Promise<Rows>} */
+  async function load(signal) {
     const rows = new Map();
-    onPlan(null);
-    request(vhost, verb === "move" ? "remove" : verb, selection, true, rows, () => shown).then(() => {
-      if (!shown) return;
-      onPlan([...rows.values()]);
-      set({ plan: [...rows.values()], error: "" });
-    }, (x) => set({ plan: null, error: x instanceof RequestError ? x.message : "The node did not respond." }));
-    return () => { shown = false; };
-  }, []);
-  if (error) return html`<p class="error" role="alert"><${Name} of=${error} /></p>`;
+    await request(vhost, verb === "move" ? "remove" : verb, selection, true, rows, () => !signal.aborted);
+    return [...rows.values()];
+  }
+  const { data: plan, error, failed } = useLive("plan", { load, once: true }); // of the selection when the dialog opened
+  useLayoutEffect(() => onPlan(plan ?? null), [plan]);
+  if (error || failed) return html`<${Alert} of=${failed ?? error?.message} />`;
   if (!plan) return html`<p role="status">Searching for the messages …</p>`;
   const left = plan.filter((m) => !isDone(m)), listed = [...left, ...plan.filter(isDone)].slice(0, shownMax);
   return html`

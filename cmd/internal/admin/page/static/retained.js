@@ -1,14 +1,14 @@
 // Lists and deletes MQTT's retained messages.
 
-import { html, useEffect, useState } from "./vendor.js";
+import { html, useState } from "./vendor.js";
 import { count, counted, time, visible } from "./format.js";
-import { apiPath, send } from "./http.js";
+import { apiPath, RequestError, send, tryOut } from "./http.js";
 import { useLive } from "./live.js";
 import { href, withQuery } from "./router.js";
 import { useViewer } from "./viewer.js";
-import { Bytes, LoadError, Name, Pairs, Status } from "./components.js";
+import { Alert, Bytes, LoadError, Name, Pairs, Status } from "./components.js";
 import { Table } from "./table.js";
-import { Action, Field, messageOf, requireTypedName, text, VhostField } from "./actions.js";
+import { Action, Field, requireTypedName, text, VhostField } from "./actions.js";
 import { KeptInHistory } from "./kept.js";
 
 const pageSize = 50, payloadBytesMax = 20_000, topicShownMax = 300;
@@ -26,18 +26,20 @@ function pathOf({ vhost, exchange }, query, route = "") {
 
 /** Repeats a deletion or its dry run until it has reached the last topic, or report returns false.
  * @param {Scope} scope @param {string} filter empty for all topics @param {boolean} dry
- * @param {(progress: Progress) => boolean | void} report */
-async function deleteMatches(scope, filter, dry, report) {
+ * @param {(progress: Progress) => boolean | void} report @param {string} [preview] of the dry run, whose messages are deleted */
+async function deleteMatches(scope, filter, dry, report, preview) {
   /** @type {api.RetainedDeletion} */
-  let sum = { messages: 0, payload_bytes: 0, forbidden: 0 };
+  let sum = { messages: 0, payload_bytes: 0, forbidden: 0, preview };
   do {
+    const query = { filter, all: String(!filter), "dry-run": String(dry), after: sum.next, preview: sum.preview };
     /** @type {api.RetainedDeletion} */
-    const part = await send("DELETE", pathOf(scope, { filter, all: String(!filter), "dry-run": String(dry), after: sum.next }));
+    const part = await (dry ? tryOut : send)("DELETE", pathOf(scope, query));
     sum = {
-      messages: sum.messages + part.messages, payload_bytes: sum.payload_bytes + part.payload_bytes,
-      forbidden: sum.forbidden + part.forbidden, why: sum.why || part.why, next: part.next,
+      messages: Math.max(part.total ?? 0, sum.messages + part.messages), payload_bytes: sum.payload_bytes + part.payload_bytes,
+      forbidden: sum.forbidden + part.forbidden, why: sum.why || part.why, next: part.next, preview: part.preview,
     };
   } while (report(sum) !== false && sum.next);
+  return sum;
 }
 
 /** @param {{ route: import("./router.js").Route }} p */
@@ -117,7 +119,7 @@ function Message({ scope, topic }) {
   return html`
     <details class="message" onToggle=${(/** @type {{ currentTarget: HTMLDetailsElement }} */ e) => setOpen(e.currentTarget.open)}>
       <summary><${Topic} of=${topic} /></summary>
-      ${error && html`<p class="error"><${Name} of=${error.message} /></p>`}
+      <${Alert} of=${error?.message} />
       ${m && html`
         <${Pairs} of=${m.properties} />
         <pre tabindex="0" aria-label="Payload">${m.payload.split("\n").map(visible).join("\n")}</pre>
@@ -135,7 +137,8 @@ function DeleteMatches({ scope, filter, progress, report }) {
   /** @type {import("./actions.js").Submit} */
   const run = async (form) => {
     if (everything) requireTypedName(form, scope.vhost);
-    await deleteMatches(scope, filter, false, report);
+    if (!form.has("preview")) throw new RequestError("Nothing was deleted, because no messages are counted above.");
+    await deleteMatches(scope, filter, false, report, text(form, "preview"));
   };
   return html`
     <${Action} title="Delete retained messages" label=${filter ? "Delete all matches" : "Delete all"} danger run=${run}>
@@ -148,16 +151,14 @@ function DeleteMatches({ scope, filter, progress, report }) {
 /** Says what a deletion would delete.
  * @param {{ scope: Scope, filter: string }} p */
 function DryRun({ scope, filter }) {
-  const [plan, setPlan] = useState(/** @type {Progress} */ (null));
-  const [error, setError] = useState("");
-  useEffect(() => {
-    let shown = true;
-    deleteMatches(scope, filter, true, (sum) => shown && setPlan(sum)).catch((x) => setError(messageOf(x)));
-    return () => { shown = false; };
-  }, []);
-  if (error) return html`<p class="error" role="alert">${error}</p>`;
+  /** @type {import("./live.js").Live<Progress>} */
+  const { data: plan, error, failed } = useLive(pathOf(scope, { filter }), {
+    once: true, load: (signal, show) => deleteMatches(scope, filter, true, (sum) => (signal.aborted ? false : show(sum))),
+  });
+  if (error || failed) return html`<${Alert} of=${failed ?? error?.message} />`;
   if (!plan || plan.next) return html`<p role="status">Counting the messages: ${count(plan?.messages ?? 0)} so far …</p>`;
   return html`
+    <input type="hidden" name="preview" value=${plan.preview} />
     <p role="status">
       This deletes ${counted(plan.messages, "retained message")} in vhost <${Name} of=${scope.vhost} />${filter && html` with the filter <${Topic} of=${filter} />`}.
       ${" "}Subscribers receive no notification. <${Forbidden} of=${plan} />

@@ -18,8 +18,7 @@ function decode(segment) {
 function currentRoute() {
   const [text, ...query] = location.hash.replace(/^#\/?/, "").split("?");
   const path = text.replace(/(?<=.)\/$/, "").split("/").map(decode);
-  // Version 0.2.0 had the administration pages below #/access, and links to them keep working.
-  return { path: path[0] === "access" ? [path[1] || "users"] : path, query: new URLSearchParams(query.join("?")) };
+  return { path, query: new URLSearchParams(query.join("?")) };
 }
 
 /** Returns the link to a page. Empty parameters are omitted.
@@ -39,9 +38,9 @@ export const withQuery = (route, changes) => href(route.path, { ...Object.fromEn
  * @param {Query} changes */
 export const setQuery = (changes) => location.replace(withQuery(currentRoute(), changes));
 
-/** @param {string[]} path */
-export function navigate(path) {
-  location.hash = href(path);
+/** @param {string[]} path @param {Query} [query] */
+export function navigate(path, query) {
+  location.hash = href(path, query);
 }
 
 export function useRoute() {

@@ -1,8 +1,9 @@
 // The routing tester: the broker computes where a message would go, and nothing is published.
 
-import { html, useEffect, useState } from "./vendor.js";
+import { html } from "./vendor.js";
 import { listed } from "./format.js";
-import { apiPath, RequestError, send } from "./http.js";
+import { apiPath, RequestError, tryOut } from "./http.js";
+import { valueOf } from "./json.js";
 import { useLive } from "./live.js";
 import { setQuery } from "./router.js";
 import { useViewer } from "./viewer.js";
@@ -13,12 +14,13 @@ import { bindingId, destinationColumn, keyColumn, sourceColumn } from "./binding
 
 const typingDelayMs = 250, queuesShownMax = 20, bindingsShownMax = 100;
 
-/** Parses one NAME=VALUE per line.
+/** Parses one NAME=VALUE per line. A value is JSON, such as 2 or "2", or else text.
  * @param {string} text */
 const parseHeaders = (text) => Object.fromEntries(text.split("\n").filter((line) => line.trim()).map((line) => {
   const at = line.indexOf("=");
   if (at < 0) throw new RequestError("Write each header as NAME=VALUE on its own line.");
-  return [line.slice(0, at).trim(), line.slice(at + 1)];
+  const typed = line.slice(at + 1), value = valueOf(typed);
+  return [line.slice(0, at).trim(), value === undefined ? typed : value];
 }));
 
 /** @param {{ route: import("./router.js").Route }} p */
@@ -30,21 +32,17 @@ export function Routing({ route }) {
   const exchanges = useLive(apiPath("exchanges", vhost) + "?columns=name,type");
   /** @type {import("./live.js").Live<import("./list.js").Page<api.Binding>>} */
   const bindings = useLive(exchange ? `${path}/bindings/source?page=${Number(page) || 1}&page_size=${bindingsShownMax}` : null);
-  const [result, setResult] = useState(/** @type {api.Route | string | null} */ (null)); // a string is an error
-  useEffect(() => {
-    if (!exchange && !key) return setResult(null);
-    let current = true;
-    const test = async () => send("POST", path + "/route", { routing_key: key, payload: "", properties: { headers: parseHeaders(headers) } });
-    const timer = setTimeout(() => test().catch((x) => (x instanceof RequestError ? x.message : "The node is unreachable.")).then((r) => current && setResult(r)), typingDelayMs);
-    return () => {
-      current = false;
-      clearTimeout(timer);
-    };
-  }, [path, key, headers, bindings.data?.total_count]);
-  const found = typeof result === "object" ? result : null, typed = key !== "" || headers !== "";
+  /** @param {AbortSignal} signal @returns {Promise<api.Route>} */
+  async function load(signal) {
+    await new Promise((resolve) => setTimeout(resolve, typingDelayMs));
+    signal.throwIfAborted();
+    return tryOut("POST", path + "/route", { routing_key: key, payload: "", properties: { headers: parseHeaders(headers) } });
+  }
+  const result = useLive(exchange || key ? JSON.stringify([path, key, headers, bindings.data?.total_count]) : null, { load, once: true });
+  const failure = result.failed ?? result.error?.message, found = failure ? undefined : result.data, typed = key !== "" || headers !== "";
   const bind = (/** @type {string} */ name) => (/** @type {{ currentTarget: HTMLInputElement }} */ e) => setQuery({ page: "", [name]: e.currentTarget.value });
   return html`
-    <p class="quiet">Nothing is published.</p>
+    <p class="quiet">Nothing is published. The header <code>ver=2</code> is a number, and <code>ver="2"</code> is text.</p>
     ${exchanges.error && html`<${LoadError} error=${exchanges.error} subject="this vhost" />`}
     <div class="tools">
       <${VhostFilter} route=${route} value=${vhost} />
@@ -54,7 +52,7 @@ export function Routing({ route }) {
       <label class="choice">Headers<textarea rows="1" placeholder="NAME=VALUE" defaultValue=${headers} onInput=${bind("headers")} spellcheck=${false} /></label>
     </div>
     <div class=${"banner " + (found?.queues.length ? "good" : found && typed ? "warn" : "")} role="status">
-      ${typeof result === "string" ? html`<p>${result}</p>` : found && (typed || found.queues.length) ? html`<${Destinations} vhost=${vhost} result=${found} />`
+      ${failure ? html`<p>${failure}</p>` : found && (typed || found.queues.length) ? html`<${Destinations} vhost=${vhost} result=${found} />`
         : html`<p>Choose an exchange and type a routing key to see which queues would receive the message.</p>`}
     </div>
     ${found && found.bindings.length > 0 && html`

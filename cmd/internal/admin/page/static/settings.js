@@ -2,6 +2,7 @@
 
 import { html, useId, useRef, useState } from "./vendor.js";
 import { RequestError } from "./http.js";
+import { isNumber, valueOf } from "./json.js";
 
 /** @typedef {"text" | "number" | "boolean" | "JSON"} Type */
 /** @typedef {[type: Type | string[], hint: string]} Key a list of strings is an enumeration */
@@ -12,7 +13,7 @@ const types = ["text", "number", "boolean", "JSON"];
 const other = "*";
 
 /** @param {unknown} value @returns {Type} */
-const typeOf = (value) => (typeof value === "string" ? "text" : typeof value === "number" ? "number" : typeof value === "boolean" ? "boolean" : "JSON");
+const typeOf = (value) => (typeof value === "string" ? "text" : isNumber(value) ? "number" : typeof value === "boolean" ? "boolean" : "JSON");
 
 /** Edits a table; settingsOf reads it from the submitted form.
  * @param {{ title: string, name: string, keys: Record<string, Key>, value?: Record<string, unknown>, noun?: string }} p
@@ -80,15 +81,9 @@ export function settingsOf(form, name) {
 /** @param {string} key @param {string} type @param {string} value */
 function parse(key, type, value) {
   if (type === "text") return value;
-  let parsed;
-  try {
-    parsed = JSON.parse(value);
-  } catch {
-    // Reported below.
-  }
-  if (type === "JSON" ? parsed === undefined : typeof parsed !== type) {
+  const parsed = valueOf(value);
+  if (type === "JSON" ? parsed === undefined : typeOf(parsed) !== type) {
     throw new RequestError(`${key} must be ${{ number: "a number, such as 1000", boolean: "true or false" }[type] ?? 'JSON, such as ["a", "b"]'}.`);
   }
-  if (Math.abs(parsed) > Number.MAX_SAFE_INTEGER) throw new RequestError(`${key} is too large for a browser to send exactly. Use the command line.`);
   return parsed;
 }

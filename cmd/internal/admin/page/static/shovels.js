@@ -55,15 +55,16 @@ export function Shovels({ route }) {
 /** @param {{ shovel: api.Shovel, definition?: Definition }} p */
 function ShovelActions({ shovel: s, definition }) {
   const path = apiPath("shovels", "vhost", s.vhost, s.name);
+  const subject = definition && { path: apiPath("parameters", "shovel", s.vhost, s.name), shown: definition, pick: (/** @type {api.Parameter=} */ p) => p?.value };
   return html`
     <span class="actions">
       ${definition && html`
-        <${Action} title="Edit shovel" label="Edit" submitLabel="Save" run=${save(s)} notice="Shovel saved.">
+        <${Action} title="Edit shovel" label="Edit" submitLabel="Save" subject=${subject} run=${save(s)} notice="Shovel saved.">
           <p><${Name} of=${s.name} /> in vhost <${Name} of=${s.vhost} />. After a change it runs with your permissions.</p>
           <${ShovelFields} definition=${definition} />
         </${Action}>`}
       <${Action} title="Restart" run=${() => send("DELETE", path + "/restart")} notice="Shovel restarted." />
-      <${Action} title="Delete shovel" label="Delete" danger run=${() => send("DELETE", path)} notice="Shovel deleted.">
+      <${Action} title="Delete shovel" label="Delete" danger subject=${subject} run=${() => send("DELETE", path)} notice="Shovel deleted.">
         <p>This stops <${Name} of=${s.name} /> and deletes its definition. Messages in a source queue stay there.
           ${" "}Messages that it has collected from a source exchange, and its position in a stream, are lost.</p>
         <${KeptInHistory} />

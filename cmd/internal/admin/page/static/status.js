@@ -2,7 +2,7 @@
 // replaces one that is missing or old with "unknown".
 
 import { html, useEffect, useState } from "./vendor.js";
-import { counted, duration, time } from "./format.js";
+import { counted, duration, time, withLocalTimes } from "./format.js";
 import { useLive } from "./live.js";
 import { href } from "./router.js";
 import { Badge, Elapsed, Name, Status } from "./components.js";
@@ -46,9 +46,9 @@ export const HeaderStatus = ({ health: { status, verdict } }) => html`
   ${status?.site && html`<span class="site"><span class="unseen">Site </span><${Name} of=${status.site} /></span>`}
   <span class="verdict"><${Badge} tone=${tones[verdict]}>${verdict === "ok" ? "healthy" : verdict}</${Badge}></span>`;
 
-/** Writes node names as elsewhere in the UI, and sets off a trailing command.
+/** Writes node names and times as elsewhere in the UI, and sets off a trailing command.
  * @param {string} text */
-const readable = (text) => text.replace(/\bunderstudy@(\d+)/g, "node $1").replace(/^n(?=ode \d)/, "N")
+const readable = (text) => withLocalTimes(text).replace(/\bunderstudy@(\d+)/g, "node $1").replace(/^n(?=ode \d)/, "N")
   .split(/(understudy [a-z][^;]*$)/).map((part) => (part.startsWith("understudy ") ? html`<code>${part}</code>` : part));
 
 /** @param {{ problem: api.Problem }} p */

@@ -1,7 +1,7 @@
 // Users and their tags.
 
 import { html } from "./vendor.js";
-import { apiPath, request, RequestError, requireAbsent, send } from "./http.js";
+import { apiPath, lookUp, RequestError, requireAbsent, send } from "./http.js";
 import { useLive } from "./live.js";
 import { useViewer } from "./viewer.js";
 import { Name } from "./components.js";
@@ -25,6 +25,9 @@ const TagFields = ({ tags = [] }) => html`
 /** @param {string} name @param {FormData} form */
 const saveUser = (name, form) => send("PUT", apiPath("users", name), { password: text(form, "password") || undefined, tags: form.getAll("tags") });
 
+/** @param {api.User} u @returns {import("./actions.js").Subject} */
+const subjectOf = (u) => ({ path: apiPath("users", u.name), shown: u });
+
 /** @type {import("./actions.js").Submit} */
 async function addUser(form) {
   await requireAbsent(apiPath("users", text(form, "name")), "A user with this name");
@@ -40,13 +43,14 @@ export function Users({ route }) {
     { title: "Tags", long: true, cell: (u) => html`<${Name} of=${u.tags.join(", ")} none="none" />` },
     { title: "", cell: (u) => html`
       <span class="actions">
-        <${Action} title="Edit user" label="Edit" submitLabel="Save" run=${(/** @type {FormData} */ form) => saveUser(u.name, form)} notice="User saved.">
+        <${Action} title="Edit user" label="Edit" submitLabel="Save" subject=${subjectOf(u)} run=${(/** @type {FormData} */ form) => saveUser(u.name, form)} notice="User saved.">
           <p><${Name} of=${u.name} /></p>
-          <${Field} title="New password" name="password" type="password" optional note="Leave it empty to keep the password. A new one ends the user's web UI logins." />
+          <${Field} title="New password" name="password" type="password" optional note="Leave it empty to keep the password." />
           <${TagFields} tags=${u.tags} />
+          <p class="quiet">A change of the password or the tags ends ${u.name === viewer.name ? "your own login" : "the user's logins"} to the web UI.</p>
         </${Action}>
         ${u.name !== viewer.name && html`
-          <${Action} title="Delete user" label="Delete" danger run=${() => send("DELETE", apiPath("users", u.name))} notice="User deleted.">
+          <${Action} title="Delete user" label="Delete" danger subject=${subjectOf(u)} run=${() => send("DELETE", apiPath("users", u.name))} notice="User deleted.">
             <p>This deletes the user <${Name} of=${u.name} /> with its permissions, and closes its connections.
               ${" "}Its named sessions end, and the messages in their exclusive queues and MQTT subscriptions are deleted.</p>
             <${KeptInHistory} />
@@ -70,6 +74,6 @@ export function UserField() {
 
 /** Throws a clear error if a user does not exist; the API would only say "Not Found".
  * @param {string} name */
-export const requireUser = (name) => request(apiPath("users", name)).catch((error) => {
-  throw error instanceof RequestError && error.status === 404 ? new RequestError(`There is no user named ${name}.`) : error;
-});
+export async function requireUser(name) {
+  if (!await lookUp(apiPath("users", name))) throw new RequestError(`There is no user named ${name}.`);
+}

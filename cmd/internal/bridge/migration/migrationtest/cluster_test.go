@@ -48,7 +48,7 @@ func (b *broker) restored() *broker {
 	})
 }
 
-func TestARestoredClusterLeavesRabbitMQAloneUntilItsMigrationIsStartedAgain(t *testing.T) {
+func TestARestoredClusterLeavesRabbitMQAloneUntilItGoesLive(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		s := &scene{t, startBroker(t), startPrimary(t)}
 		production := s.there.client().durable("jobs", nil).fill("", "jobs", 30).durable("gone", nil)
@@ -65,7 +65,7 @@ func TestARestoredClusterLeavesRabbitMQAloneUntilItsMigrationIsStartedAgain(t *t
 		if n := production.ready("jobs"); n != 30 || !s.there.shows("/api/queues", ".news") {
 			t.Fatalf("RabbitMQ has %d of 30 jobs, or has lost the original's proxy", n)
 		}
-		successor.move()
+		nodetest.Call(t, successor.here, "POST", "/api/go-live", "", 204)
 		expect(t, in, "", "jobs", 30)
 		s.there.want("/api/queues", "gone", false)
 	})
@@ -93,7 +93,7 @@ func TestAPromotedStandbyContinuesTheMigration(t *testing.T) {
 		if s.there.shows("/api/connections", "understudy migration") {
 			t.Error("the standby runs the migration")
 		}
-		nodetest.Call(t, standby, "POST", "/api/link/promote", "", 200)
+		nodetest.Call(t, standby, "POST", "/api/link/promote?force=true", "", 200)
 		nodetest.Ready(t, standby.Node)
 		expect(t, standby.client().consume("jobs", 0), "", "jobs", 30)
 		expect(t, standby.client().consume(session, 0), "amq.fanout", "k", 5)

@@ -32,7 +32,8 @@ func (b *broker) peer(vhost string) migrate.Peer {
 func finishMigration(t *testing.T, from, to *broker, fromVhost string) (moved int64, err error) {
 	t.Helper()
 	f := &migrate.Follow{
-		From: from.peer(fromVhost), To: to.peer(""),
+		Accept: ".*",
+		From:   from.peer(fromVhost), To: to.peer(""),
 		Finish: true, Poll: time.Second, Calm: 2 * time.Second, Note: func(string) {},
 		Put: func(path string, body any) error {
 			text, _ := json.Marshal(body)

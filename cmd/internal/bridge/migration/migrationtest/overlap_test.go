@@ -63,7 +63,7 @@ func TestASubscriberThatMovesWithoutAnOverlapLosesNothing(t *testing.T) {
 		"mode": func(s *scene, _ *broker) { s.setMode(api.MigrationFinish) },
 		"stop": func(s *scene, _ *broker) {
 			s.stop()
-			s.begin(api.NewMigration{Mode: api.MigrationMove, AllowAutoDelete: true})
+			s.begin(api.NewMigration{Mode: api.MigrationMove})
 		},
 		"restart": func(s *scene, former *broker) {
 			nodetest.Stop(s.t, former.Node)

@@ -165,6 +165,25 @@ func TestAReturnWaitsForClientsAndNamesStuckMessages(t *testing.T) {
 	})
 }
 
+func TestAMigrationStartsOnlyOnceTheQueuesThatItCannotCarryAreNamed(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		s.there.client().durable("jobs", nil).
+			durable("ordered", amqp.Table{"x-single-active-consumer": true}).durable("short", amqp.Table{"x-max-length": int32(1)})
+		start := func(queues, accept string) string {
+			return s.definition(api.NewMigration{Mode: api.MigrationMove, Queues: queues, Accept: accept})
+		}
+		nodetest.Talk(t, s.here, []nodetest.Exchange{
+			{"PUT", route, start("", "jobs"), 400, "'ordered'"},
+			{"PUT", route, start("", "ordered|sho"), 400, "'short'"},
+			{"PUT", route, start("", "("), 400, "regular expression"},
+			{"PUT", route, `{"mode":"finish"}`, 404, "has no migration"},
+			{"PUT", route, start("jobs|short", "short"), 204, ""},
+			{"PUT", route, start("", "short"), 400, "'ordered'"},
+			{"PUT", route, start("", "ordered|short"), 204, ""},
+		})
+	})
+}
+
 func TestASecondMigrationOfTheSameVhostsWaits(t *testing.T) {
 	simulate(t, func(t *testing.T, s *scene) {
 		s.move()
@@ -179,7 +198,8 @@ func TestWorkQueuesAreForwardedWithoutTheManagementAPI(t *testing.T) {
 	simulate(t, func(t *testing.T, s *scene) {
 		s.there.client().durable("jobs", nil).fill("", "jobs", 30)
 		fields := `"mode":"move","from":"` + s.there.uri() + `","from_admin":"http://` + nodetest.Addresses(t, 1)[0] + `"`
-		nodetest.Call(t, s.here, "PUT", route, `{"allow_auto_delete":true,`+fields+`}`, 204)
+		nodetest.Talk(t, s.here, []nodetest.Exchange{{"PUT", route, `{` + fields + `}`, 400, "RabbitMQ cannot be checked"}})
+		nodetest.Call(t, s.here, "PUT", route, `{"allow_auto_delete":true,"accept_not_carried":".*",`+fields+`}`, 204)
 		expect(t, s.here.client().durable("jobs", nil).consume("jobs", 0), "", "jobs", 30)
 		s.here.await("/api/problems", "the management API of RabbitMQ cannot be read", true)
 	})

@@ -1,6 +1,7 @@
 package migrationtest
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -79,6 +80,7 @@ func (b *broker) await(path, text string, shown bool) {
 
 // definition returns the body of a request that starts a migration.
 func (s *scene) definition(x api.NewMigration) string {
+	x.Accept = cmp.Or(x.Accept, ".*")
 	x.From = s.there.uri()
 	x.FromAdmin = "http://" + s.there.settings.Admin
 	body, _ := json.Marshal(x)

@@ -35,7 +35,7 @@ func TestQueuesWithoutConsumersKeepTheirMessagesInEveryMode(t *testing.T) {
 					queues = append(queues, name)
 				}
 			})
-			s.begin(api.NewMigration{Mode: mode, AllowAutoDelete: true})
+			s.begin(api.NewMigration{Mode: mode})
 			for range 2 {
 				s.bothWays(func(b, _ *broker) { b.client().fill("amq.fanout", "", 5) })
 				time.Sleep(15 * time.Second) // routes become idle, and unused copies are deleted
@@ -102,7 +102,7 @@ func (s *scene) overlap() (*client, <-chan amqp.Delivery) {
 	former, c := s.there.client(), s.here.client()
 	former.consume(former.lasting("news", true), 0)
 	in := c.consume(c.lasting("news", true), 0)
-	s.begin(api.NewMigration{Mode: api.MigrationMove, AllowAutoDelete: true})
+	s.begin(api.NewMigration{Mode: api.MigrationMove})
 	time.Sleep(10 * time.Second) // the idle migration becomes a consumer there
 	return former, in
 }

@@ -50,18 +50,14 @@ func Run(t *testing.T, size int, test func(*testing.T, *Cluster)) {
 
 func hostName(id uint64) string { return fmt.Sprint("node", id) }
 
-// Start starts the groups, and creates Vhost. It raises them to a feature level, unless that is 0.
-func (c *Cluster) Start(level uint8) {
+// Start starts the groups, and creates Vhost. The groups have the level feature.Floor.
+func (c *Cluster) Start() {
 	c.t.Helper()
 	for _, n := range c.Nodes {
 		n.start(c.network.Host(hostName(n.Self())), c.peers)
 	}
 	c.Await("all nodes are registered", func(n *Node) bool { return n.Registered(groups.System) && n.Registered(Data) })
 	c.Apply(groups.System, &entry.ClusterInit{ID: ClusterID})
-	if level > 0 {
-		c.Apply(groups.System, &entry.LevelRaise{Level: level})
-		c.Apply(Data, &entry.LevelRaise{Level: level})
-	}
 	c.Apply(groups.System, &entry.VhostPut{ID: vhostID, Name: Vhost, Groups: 1})
 	c.Apply(Data, &entry.VhostCreate{ID: vhostID, Name: Vhost})
 }
@@ -71,6 +67,15 @@ func (c *Cluster) Apply(group uint64, cmd entry.Command) {
 	c.t.Helper()
 	Must(c.t, c.Nodes[0].Propose(group, entry.Append(nil, cmd)))
 	Settle()
+}
+
+// Delay makes the other nodes' messages reach a node later.
+func (c *Cluster) Delay(to *Node, delay time.Duration) {
+	for _, n := range c.Nodes {
+		if n != to {
+			c.network.SetDelay(hostName(n.Self()), hostName(to.Self()), delay)
+		}
+	}
 }
 
 // MakeStandby gives a group the role of a standby, with its present state and without a primary.

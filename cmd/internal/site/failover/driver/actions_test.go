@@ -94,14 +94,18 @@ func TestOnlyAStoredValueShowsThatTheWitnessWorks(t *testing.T) {
 		"on no-witness":                    "",
 		"on":                               "rw works stored=0s",
 		"on down":                          "r",
-		"on probed down polled up":         "rw works stored=0s",
+		"on probed down polled up":         "rwww works stored=0s",
 		"on probed wait=3s":                "works stored=3s",
-		"on probed wait=4s":                "w works stored=4s",
-		"on probed wait=4s down":           "w stored=4s",
-		"on probed wait=1m":                "rw works stored=0s",
+		"on probed wait=4s":                "rw works stored=4s",
+		"on probed wait=4s down":           "r stored=4s",
+		"on probed wait=1m":                "rwww works stored=0s",
 		"on probed deposed wait=4s":        "works stored=4s",
-		"on probed deposed wait=1m":        "w works stored=1m0s",
-		"on probed deposed needed wait=4s": "w works stored=4s",
+		"on probed deposed wait=1m":        "rw works stored=1m0s",
+		"on probed deposed needed wait=4s": "rw works stored=4s",
+
+		"on probed wait=4s unconditional":                             "rw stored=4s",
+		"on probed wait=4s unconditional probed conditional wait=59s": "stored=1m3s",
+		"on probed wait=4s unconditional probed conditional wait=1m":  "rwww works stored=0s",
 	}, func(r *rig) string {
 		r.scratch.requests = ""
 		r.do(r.probe)

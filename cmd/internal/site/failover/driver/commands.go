@@ -13,7 +13,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
 	"github.com/understudy-mq/understudy/cmd/internal/site/witness"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -172,20 +171,13 @@ func (d *Driver) mayEnable(ctx context.Context) error {
 	if d.witness == nil {
 		return api.Conflict{Err: errNoWitness}
 	}
-	for _, id := range d.o.Groups.All() {
-		if !feature.AutomaticFailover.In(d.o.Groups.Level(id)) {
-			return conflict("automatic failover needs feature level %d: upgrade every node of both sites, then run `understudy upgrade finish` (%s)",
-				feature.AutomaticFailover, cmp.Or(d.o.LevelHeld(), "the level is about to rise"))
-		}
-	}
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout/5)
 	defer cancel()
 	if !d.await(ctx, func(s *failover.Site, n *failover.Node) bool { return d.now()-n.PeerAt < s.State.Settings.Timeout() }) {
 		return conflict("no standby takes part in failover: its nodes must be running with --witness, " +
-			"and, unless the sites are paired, their --link-token-file must hold a token of this site's --link-fence-token-file. " +
-			"If the standby is permanently lost, set up a new one: understudy standby invite")
+			"and must be allowed to fence this site. understudy problems shows the cause, and how to replace a lost standby")
 	}
-	return nil
+	return d.checkRequired()
 }
 
 // testWitness checks the witness's compare-and-swap, by having both sites write to a test key
@@ -204,7 +196,7 @@ func (d *Driver) testWitness(ctx context.Context) error {
 		n, err := witness.Race(ctx, d.o.Logger, store, name, "primary")
 		wins += n
 		if ctx.Err() != nil {
-			return errors.New("the test did not finish at both sites in time: check the standby's path to the witness")
+			return errors.New("the test did not finish at both sites in time: the store is too slow, or the standby cannot reach it")
 		} else if err != nil {
 			return err
 		}

@@ -54,7 +54,6 @@ func TestEnablingFailoverTakesNoRecordFromAnotherPair(t *testing.T) {
 		"read-only":                        "error: ...cannot be used: down",
 		"down":                             "error: ...cannot be used: down",
 		"no-witness":                       "error: this node has no witness...",
-		"old:":                             "error: automatic failover needs feature level...",
 		"promoted: on active":              "wrote(6 cluster) on",
 		"promoted: active=primary":         "wrote(6 cluster) on",
 		"promoted: on active=b":            "wrote(6 cluster) on",

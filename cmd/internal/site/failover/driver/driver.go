@@ -51,6 +51,10 @@ type Options struct {
 	SinceCatchingUp func(reader string) time.Duration
 	// Successor returns the cluster for which this one is fenced, or "".
 	Successor func() string
+	// Survey returns a standby's Primary, Copy and WeakVhost. AfterLoss returns what they would be if the primary were
+	// lost now, and does not block.
+	Survey    func(context.Context) failover.Promotion
+	AfterLoss func() failover.Promotion
 	// Damaged returns failover.Site.Damaged. It is called only at a standby, and may be nil.
 	Damaged func() bool
 	// Alarmed is the same for failover.Site.Alarmed.
@@ -59,10 +63,8 @@ type Options struct {
 	Stalled func() bool
 	// PeerStalled reports whether the disk of another node of this site hangs. It may be nil.
 	PeerStalled func(node uint64) bool
-	// LevelHeld returns what keeps the cluster at its present feature level.
-	LevelHeld func() string
-	Audit     func(event, text string)
-	Logger    *slog.Logger
+	Audit       func(event, text string)
+	Logger      *slog.Logger
 }
 
 // Driver runs automatic failover on one node.

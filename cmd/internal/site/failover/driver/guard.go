@@ -49,10 +49,11 @@ func (d *Driver) ToServe() *api.NextCommand {
 	if s, _ := d.snapshot(); s.Stopped {
 		return promote.Forced(d.o.Successor()).AfterLoss()
 	}
+	p := d.o.AfterLoss()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch c := d.contest(); {
-	case d.site.Standby && d.needsForce():
+	case d.site.Standby && d.needsForce(p):
 		return promote.Forced(d.site.Source).AfterLoss()
 	case d.site.Standby:
 		return promote.AfterLoss()
@@ -66,15 +67,16 @@ func (d *Driver) ToServe() *api.NextCommand {
 
 // needsForce reports whether MayPromote would refuse, by the latest answers of the witness and the
 // primary. d.mu is held.
-func (d *Driver) needsForce() bool {
+func (d *Driver) needsForce(p failover.Promotion) bool {
 	s, n, now := &d.site, &d.node, d.now()
 	if s.On() {
 		return failover.Unprotected(s, n, now) != ""
 	}
-	if !d.roster.Last().MayPromote(s.Cluster, s.Source) {
-		return true
+	p.Rivals = rivals(d.roster.Last(), s)
+	if s.HasWitness {
+		p.Unaware = failover.Unaware(s, n, d.glanced)
 	}
-	return s.HasWitness && failover.Unaware(s, n, d.glanced) != ""
+	return p.NeedsForce() != ""
 }
 
 // Pair returns the id of the witness's series of records, which each claim extends.

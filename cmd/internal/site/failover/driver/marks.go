@@ -7,7 +7,6 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
-	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -86,12 +85,11 @@ func (d *Driver) MarkLoss(ctx context.Context, loss failover.Loss) error {
 // State returns the cluster's stored state.
 func (d *Driver) State() *failover.State { return new(d.refresh().State) }
 
-// mark edits the failover state of a cluster that is not a standby. Below the feature level of
-// automatic failover, a cluster has no such state.
+// mark edits the failover state of a cluster that is not a standby.
 func (d *Driver) mark(ctx context.Context, edit func(*failover.Site, *failover.State)) error {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	if s := d.refresh(); s.Standby || !feature.AutomaticFailover.In(d.o.Groups.Level(groups.System)) {
+	if d.refresh().Standby {
 		return nil
 	}
 	return d.update(ctx, edit)

@@ -10,7 +10,7 @@ import (
 
 func TestACopyOfAClusterDoubtsThatItIsTheActiveSite(t *testing.T) {
 	for cause, table := range map[failover.Cause]facts.Table{
-		failover.Restored:  {"claims": "restored", "on": "restored automatic", "displaced": "displaced", "standby:": "", "old:": ""},
+		failover.Restored:  {"claims": "restored", "on": "restored automatic", "displaced": "displaced", "standby:": ""},
 		failover.Recovered: {"": "recovered", "on": "on recovered automatic"},
 	} {
 		check(t, table, func(r *rig) string {

@@ -22,6 +22,9 @@ const (
 	// storeInterval is the time between two tests of the witness that really store a value. etcd and
 	// versioned buckets keep every such write.
 	storeInterval = time.Minute
+	// distrustLasts is how long a node does not test a store again that has ignored a condition. One
+	// that does so only at times would otherwise count as working in between.
+	distrustLasts = time.Minute
 	// offerLasts is how long the leader relies on a follower's report that it can reach the witness.
 	offerLasts = 3 * shareInterval
 )
@@ -29,14 +32,15 @@ const (
 // path records whether this node can reach the witness directly.
 type path struct {
 	probed, stored failover.Time
-	fault          string // the error of the last failed request; cleared by a successful write
-	needed         bool   // the leader has no working path of its own
+	distrusted     failover.Time // until when
+	fault          string        // the error of the last failed request; cleared by a successful write
+	needed         bool          // the leader has no working path of its own
 }
 
 func (p *path) works() bool { return p.stored != 0 && p.fault == "" }
 
-// probe tests whether this node can write to the witness. Reads do not show that: a store that is
-// full, or whose token has lost a permission, still answers them.
+// probe tests whether this node could use the witness in a failover. Reads do not show that: a store
+// that is full, or whose token has lost a permission, still answers them.
 func (d *Driver) probe(ctx context.Context, s *failover.Site) {
 	d.mu.Lock()
 	p := d.path
@@ -48,28 +52,20 @@ func (d *Driver) probe(ctx context.Context, s *failover.Site) {
 	if inUse {
 		interval = probeInterval
 	}
-	if !wanted || (p.works() && now-p.probed < interval) {
+	if !wanted || now < p.distrusted || (p.works() && now-p.probed < interval) {
 		return
 	}
-	// Writing the witness's record takes two requests within the failover timeout, so one request gets
-	// half.
-	test := witness.ProbeAdmission
-	timeout := s.State.Settings.Timeout() / 2
-	if !p.works() || (inUse && now-p.stored >= storeInterval) {
-		test, timeout = witness.ProbeWrite, s.State.Settings.Timeout()
-		p.stored = now
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	if d.noteFault(test(ctx, d.witness.Scratch)) != nil {
-		return
-	}
+	thorough := !p.works() || (inUse && now-p.stored >= storeInterval)
+	err := d.noteFault(witness.Probe(ctx, d.witness.Scratch, s.State.Settings.WitnessTime(), thorough))
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.path.probed = now
-	if p.stored == now {
-		d.path.stored = now
-		d.path.fault = ""
+	switch {
+	case errors.Is(err, witness.ErrUnconditional):
+		d.path.distrusted = now + distrustLasts
+	case err == nil && thorough:
+		d.path = path{probed: now, stored: now, needed: d.path.needed}
+	case err == nil:
+		d.path.probed = now
 	}
 }
 

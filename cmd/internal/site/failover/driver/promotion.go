@@ -8,15 +8,19 @@ import (
 
 // This file decides on an operator's promotion of a standby.
 
-// MayPromote returns nil if an operator may promote this standby without force: failover is known to
-// be off, or its rules have promoted the standby, which MayPromote waits for if they are about to.
+// MayPromote returns nil if an operator may promote this standby without force: failover is off and
+// failover.Promotion allows it, or the rules of failover have promoted the standby, which MayPromote waits for if they
+// are about to.
 func (d *Driver) MayPromote(ctx context.Context) error {
 	s := d.refresh()
-	// A node that lags could miss the enabling of failover, or use a permission that its leader has given back.
-	if s.Standby && !s.On() && (d.witness != nil || d.roster.Await().Revision > 0) {
+	var p failover.Promotion
+	if s.Standby && !s.On() {
+		// A node that lags could miss the enabling of failover, or use a permission that its leader has given back.
 		if err := d.catchUp(ctx); err != nil {
 			return err
 		}
+		p = d.o.Survey(ctx)
+		p.Unaware, _ = d.unaware(ctx)
 		s = d.refresh()
 	}
 	switch {
@@ -25,11 +29,9 @@ func (d *Driver) MayPromote(ctx context.Context) error {
 	case s.On():
 		return d.awaitFailover(ctx, &s)
 	}
-	if err := d.checkSuccessor(&s); err != nil {
-		return err
-	}
-	if reason, _ := d.unaware(ctx); reason != "" {
-		return promotionRefusal(&s, "automatic failover may be on: "+reason)
+	p.Rivals = rivals(d.roster.Await(), &s)
+	if reason := p.NeedsForce(); reason != "" {
+		return promotionRefusal(&s, reason)
 	}
 	return nil
 }

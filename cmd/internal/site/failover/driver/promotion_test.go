@@ -12,7 +12,8 @@ func TestAPromotionWithoutForceNeedsToKnowThatFailoverIsOff(t *testing.T) {
 	check(t, facts.Table{
 		"active=b cancelled":             "",
 		"standby:":                       "",
-		"standby: no-witness cancelled":  "",
+		"standby: no-witness":            "",
+		"standby: no-witness cancelled":  "the system group has no quorum...",
 		"standby: was-on down":           "",
 		"standby: cancelled":             "the system group has no quorum...",
 		"standby: down":                  "automatic failover may be on: the witness does not answer...",

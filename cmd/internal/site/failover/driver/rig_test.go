@@ -35,6 +35,7 @@ type key struct {
 	requests string // "r" for each read, and "w" for each attempt to write
 
 	down, readOnly bool
+	unconditional  bool
 	conflicts      int // the number of writes that another writer overtakes
 }
 
@@ -56,7 +57,7 @@ func (k *key) Swap(_ context.Context, version witness.Version, value []byte) err
 	switch {
 	case k.down || k.readOnly:
 		return errDown
-	case version != k.version || k.conflicts >= 0:
+	case (version != k.version && !k.unconditional) || k.conflicts >= 0:
 		return witness.ErrConflict
 	}
 	k.value, k.version = value, version+"+"
@@ -121,11 +122,7 @@ func startDrivers(t *testing.T, c *groupstest.Cluster, shape string) (drivers []
 		t.Cleanup(d.stop)
 		drivers = append(drivers, d)
 	}
-	if shape == "old" {
-		c.Start(0)
-		return drivers
-	}
-	c.Start(entry.Level)
+	c.Start()
 	if c.Nodes[0].Leads(groups.System) == strings.Contains(shape, "follower") {
 		slices.Reverse(drivers)
 	}
@@ -175,7 +172,8 @@ func newRig(t *testing.T, c *groupstest.Cluster, drivers []*Driver) *rig {
 			Reader:    func(cluster string) string { return cluster },
 			Position:  func(reader string, _ uint64) uint64 { return map[string]uint64{"b": r.position.Load()}[reader] },
 			Successor: func() string { return "b" },
-			LevelHeld: func() string { return "" },
+			Survey:    func(context.Context) failover.Promotion { return safePromotion() },
+			AfterLoss: safePromotion,
 			Audit:     func(event, _ string) { r.events = append(r.events, event) },
 
 			SinceCatchingUp: func(string) time.Duration { return math.MaxInt64 },
@@ -239,4 +237,8 @@ func (r *rig) outcome(err error) string {
 // age describes a time that is not "never".
 func (r *rig) age(name string, at failover.Time) string {
 	return facts.If(at != 0, fmt.Sprint(name, "=", r.now()-at))
+}
+
+func safePromotion() failover.Promotion {
+	return failover.Promotion{Primary: failover.PrimarySilent, Copy: failover.CopyAwaited}
 }

@@ -160,6 +160,8 @@ func (r *rig) givenSurroundings(word string, v facts.Value) {
 		r.key.down, r.scratch.down = word == "down", word == "down"
 	case "read-only":
 		r.key.readOnly = true
+	case "unconditional", "conditional":
+		r.scratch.unconditional = word == "unconditional"
 	case "overtaken":
 		r.key.conflicts = 1
 	case "force":

@@ -4,28 +4,44 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/linkmode"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
+	"github.com/understudy-mq/understudy/cmd/internal/site/roster"
 	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
+	"github.com/understudy-mq/understudy/replication"
 )
 
 // This file keeps two standbys of one primary from both taking over.
 
-// checkSuccessor returns an error if another standby may be promoted without force. The node has caught up.
-func (d *Driver) checkSuccessor(s *failover.Site) error {
-	sites := d.roster.Await()
-	if !d.refresh().Standby || sites.MayPromote(s.Cluster, s.Source) {
-		return nil
+// rivals returns failover.Promotion.Rivals.
+func rivals(sites *roster.View, s *failover.Site) string {
+	if sites.MayPromote(s.Cluster, s.Source) {
+		return ""
 	}
 	var others []string
 	for _, other := range sites.OtherStandbys(s.Cluster, s.Source) {
 		others = append(others, cmp.Or(other.Name, other.Cluster))
 	}
-	return promotionRefusal(s, "this standby is not the primary's successor, so first make sure that no other one is promoted: "+
-		strings.Join(others, ", "))
+	return strings.Join(others, ", ")
+}
+
+// checkRequired returns an error if an absent standby relies on the default mode. With automatic failover, that mode lets
+// the primary continue alone, while this standby could still be promoted without force.
+func (d *Driver) checkRequired() error {
+	sites := d.roster.Await()
+	reader := d.o.Reader(sites.Required)
+	connected := func(h replication.Hold) bool { return h.Name == reader && h.Silent < 2 }
+	chosen := linkmode.Blocks(d.o.Groups.Parameter(api.ModeParameter), linkmode.Default{})
+	if sites.Required == "" || chosen || slices.ContainsFunc(d.o.Groups.Node().Holds(), connected) {
+		return nil
+	}
+	return conflict("confirms wait for a standby that is absent. Bring it back, or stop it permanently and run: "+
+		"understudy standby forget --force %s", safetext.ShellWord(reader))
 }
 
 // MaySwitchTo returns an error if another standby than the target of a switchover could take over automatically. It

@@ -153,7 +153,7 @@ var rareLogs = []func(x *tenant){
 
 func TestRareCharges(t *testing.T) {
 	for _, write := range rareLogs {
-		for level := uint8(entry.LevelReports); level <= entry.Level; level++ {
+		for level := uint8(4); level <= entry.Level; level++ {
 			write(newTenant(t, level))
 			write(newTenantOf(t, core.NewFanningOut(1), level))
 		}

@@ -1,4 +1,4 @@
-// Command rabbitmq runs the client scenarios that interop/programs specifies, with RabbitMQ's Go
+// Command rabbitmq runs the client scenarios that interop/internal/programs specifies, with RabbitMQ's Go
 // client for AMQP 1.0.
 //
 // Guarantees: the client is the pinned release, used as its examples show.

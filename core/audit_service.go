@@ -1,0 +1,34 @@
+package core
+
+import "github.com/understudy-mq/understudy/core/internal/ledger"
+
+// service checks that no consumer with credit waits while there is a message for it.
+func (a *audit) service(q *queue) {
+	for c := range q.consumers.all() {
+		if c.Claim || c.channel.Dead || q.Behind || !c.credit() || (q.set.singleActive && q.Active != c.Number && c.Owed == 0) {
+			continue
+		}
+		if c.Owed > 0 {
+			c.channel.flight.Each(func(tag uint64, r *ledger.Record) {
+				a.must(a.m.fenceHolds() || q.vhost.tearingDown() || q.vhost.partial() ||
+					!owedTo(c, r), "queue %s: %s is owed %d and has credit", q.Name, c.Tag, tag)
+			})
+			continue
+		}
+		if q.set.quorum && q.set.singleActive && c.InFlight > 0 && q.outranks(c) {
+			continue
+		}
+		a.must(c.Turn != 0 || q.vhost.tearingDown() || q.vhost.partial(), "queue %s: %s has credit and no turn", q.Name, c.Tag)
+		if q.ready.len() == 0 || a.m.fenceHolds() || q.Paused || q.vhost.MoveOf != 0 || q.vhost.tearingDown() {
+			continue
+		}
+		if q.grouped() {
+			a.groupsServe(c)
+			continue
+		}
+		r := q.ready.top().Head()
+		fitting, _ := a.m.nextFitting(q)
+		tooLarge := fitting == nil && q.first != nil
+		a.must(tooLarge || a.m.isExpired(q, &r, false), "queue %s: %s waits with credit for #%d", q.Name, c.Tag, r.Number)
+	}
+}
