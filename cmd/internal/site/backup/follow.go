@@ -144,15 +144,32 @@ func (t *taking) logReachability() {
 func (t *taking) conclude() error {
 	ctx, cancel := context.WithTimeout(context.Background(), writeLast)
 	defer cancel()
-	for more, end := true, time.Now().Add(readLast); more && time.Now().Before(end); {
-		var err error
-		if more, err = t.poll(ctx); err != nil {
-			t.o.Logger.Debug("the last entries could not be read", "backup", t.id, "error", err)
-			break
-		}
+	if err := t.readCommitted(ctx); err != nil {
+		t.o.Logger.Debug("the last entries could not be read", "backup", t.id, "error", err)
 	}
 	if err := t.write(ctx); err != nil {
 		return fmt.Errorf("the last entries of backup %s could not be written, it ends at %s: %w", t.id, moment(t.until), err)
+	}
+	return nil
+}
+
+// readCommitted reads until it has every entry that was committed before the call, for at most readLast. One poll is
+// not enough: the node that answers it may not have applied the last confirmed messages yet.
+func (t *taking) readCommitted(ctx context.Context) error {
+	const pause = 50 * time.Millisecond
+	for called := time.Now(); time.Since(called) < readLast; {
+		more, err := t.poll(ctx)
+		if err != nil {
+			return err
+		}
+		if more {
+			continue
+		}
+		serving, _ := t.watch.serving(t.m.Seed.Cluster)
+		if len(serving) == 0 || t.watch.covered(t.at).asked.After(called) {
+			break
+		}
+		task.Sleep(ctx, pause)
 	}
 	return nil
 }

@@ -3,14 +3,19 @@ package backup
 import (
 	"context"
 	"errors"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
+	"github.com/understudy-mq/understudy/link/wire"
 )
 
 // follow runs a continuous backup until the returned function is called.
@@ -130,6 +135,30 @@ func TestABackupResumesWhereItWasStopped(t *testing.T) {
 				t.Errorf("got %q, want %q", body, want)
 			}
 		}
+	})
+}
+
+func TestAStoppedBackupWaitsForANodeThatLacksTheLastConfirmedMessage(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		n := start(t, c)
+		var lags atomic.Bool
+		forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: c.Link})
+		forward.Transport = nodetest.WebClient().Transport
+		o.Sources = []string{serveHTTP(t, nodetest.Host(), "127.0.0.1:0", func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == wire.PathRead && lags.Load() {
+				w.WriteHeader(http.StatusServiceUnavailable)
+				return
+			}
+			forward.ServeHTTP(w, r)
+		})}
+		end := follow(t, o)
+		reaches(t, o.To)
+		lags.Store(true)
+		nodetest.Send(t, nodetest.Dial(t, n), "work", "last")
+		time.AfterFunc(2*time.Second, func() { lags.Store(false) })
+		end()
+		wantRestored(t, o.To, time.Time{}, "last")
 	})
 }
 
