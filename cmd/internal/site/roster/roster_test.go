@@ -169,3 +169,30 @@ func TestTheListRemembersARejoinAfterThatSiteIsRemoved(t *testing.T) {
 		t.Errorf("the promotion is %+v", p)
 	}
 }
+
+func TestAGroupWithoutAGateNeitherNamesNorReleasesTheRequiredStandby(t *testing.T) {
+	const groups = 2
+	for _, c := range []struct {
+		was, gates      string
+		guarded, blocks bool
+		want            string
+	}{
+		{"", "b b", false, true, "b"},
+		{"c", "b b", false, true, "b"},
+		{"", "b", false, true, ""},
+		{"b", "b", false, true, "b"},
+		{"b", "", false, true, "b"},
+		{"b", "c", false, true, ""},
+		{"b", "b c", false, true, ""},
+		{"gone", "", false, true, ""},
+		{"", "gone gone", false, true, ""},
+		{"b", "b b", true, true, ""},
+		{"b", "b b", false, false, ""},
+	} {
+		l := listOf(Site{Cluster: "b"}, Site{Cluster: "c"})
+		l.Required = c.was
+		if got := l.required(Facts{Gates: strings.Fields(c.gates), Guarded: c.guarded}, groups, c.blocks); got != c.want {
+			t.Errorf("%+v: the required standby is %q", c, got)
+		}
+	}
+}

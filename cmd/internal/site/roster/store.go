@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -100,7 +99,7 @@ func (s *Store) Change(ctx context.Context, edit func(*List)) error {
 		if !s.set.IsStandby() {
 			f := s.facts(was.Names)
 			next.Appoint(f)
-			s.noteMode(&next, was, f)
+			s.noteMode(ctx, &next, was, f)
 		}
 		if next.encode() == was.encode() {
 			return nil
@@ -117,28 +116,47 @@ func (s *Store) Change(ctx context.Context, edit func(*List)) error {
 }
 
 // noteMode updates the default of the replication mode, and the standby that the mode requires.
-func (s *Store) noteMode(l *List, was *View, f Facts) {
+func (s *Store) noteMode(ctx context.Context, l *List, was *View, f Facts) {
 	switch {
 	case !l.hasPartner():
 		l.SynchronousIn = ""
 	case (!was.hasPartner() || f.Guarded) && feature.SynchronousPairs.In(s.set.Level(groups.System)):
 		l.SynchronousIn = l.Deployment // with automatic failover too, or its end would make the pair asynchronous
 	}
-	required := ""
-	awaitedByAll := len(f.Gates) == len(s.set.Data()) && len(slices.Compact(f.Gates)) == 1
-	if awaitedByAll && !f.Guarded && linkmode.Blocks(was.stored.mode, l.Default) {
-		required = l.Site(f.Gates[0]).Cluster
-	}
 	if s.set.Now(groups.System).UnixMilli() > l.ChangesUntil {
 		l.ChangesUntil = 0
 	}
-	if changed := was.ChangesUntil != 0 && l.ChangesUntil == 0; changed || required != l.Required {
+	changed := was.ChangesUntil != 0 && l.ChangesUntil == 0
+	if changed { // the standby may have been left out meanwhile
+		l.Required = ""
+	}
+	required := l.required(f, len(s.set.Data()), linkmode.Blocks(was.stored.mode, l.Default))
+	if required == l.Required {
+		return
+	}
+	l.Required = ""
+	l.RequiredAfter = nil
+	if required == "" {
+		return
+	}
+	if after, err := s.committed(ctx); err == nil { // otherwise the next change tries again
 		l.Required = required
-		l.RequiredAfter = map[uint64]uint64{}
-		for _, id := range s.set.Data() { // read after the gates, so that it covers all that was confirmed before them
-			l.RequiredAfter[id] = s.set.Status(id).Applied
+		l.RequiredAfter = after
+	}
+}
+
+// committed returns the commit index of each data group. Read after the gates, it covers all that was confirmed before
+// them. A group's status would not, because it can be older than its gate.
+func (s *Store) committed(ctx context.Context) (indexes map[uint64]uint64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout/2)
+	defer cancel()
+	indexes = map[uint64]uint64{}
+	for _, id := range s.set.Data() {
+		if indexes[id], err = s.set.CatchUp(ctx, id); err != nil {
+			return nil, err
 		}
 	}
+	return indexes, nil
 }
 
 // facts returns what this node of the primary knows about the standbys.

@@ -51,6 +51,22 @@ func (l *List) Appoint(f Facts) {
 	}
 }
 
+// required returns the next value of Required. blocks says whether the cluster's mode waits for a standby without a limit.
+func (l *List) required(f Facts, groups int, blocks bool) string {
+	awaited := slices.Compact(slices.Clone(f.Gates))
+	switch {
+	case f.Guarded || !blocks || len(awaited) > 1:
+		return ""
+	case len(awaited) == 1 && len(f.Gates) == groups:
+		return l.Site(awaited[0]).Cluster
+	case len(awaited) == 0 || awaited[0] == l.Required:
+		// A group that is new, or that this node has not read yet, shows no gate. A standby that is cut off would not
+		// learn that it is no longer required, and the primary could then weaken its mode.
+		return l.Site(l.Required).Cluster
+	}
+	return ""
+}
+
 // directsGates reports whether the list decides for which standby confirms wait. In a pair, each group does.
 func (l *List) directsGates() bool { return l.Awaited != "" || l.HasThirdSite() }
 

@@ -49,15 +49,17 @@ func (s *Site) MayForget(name string) error {
 // ChangeMode runs a change that may weaken a replication mode, once the required standby knows that it is coming. That
 // standby then needs force until it has replayed the change.
 func (s *Site) ChangeMode(ctx context.Context, change func() error) error {
-	required := s.required()
-	if required == "" || s.groups.ReadOnly() != nil {
+	if len(s.roster.Await().Sites) < 2 || s.groups.ReadOnly() != nil {
 		return change()
 	}
 	until := s.groups.Now(groups.System).Add(changeTime).UnixMilli()
 	if err := s.roster.Change(ctx, func(l *roster.List) { l.ChangesUntil = max(l.ChangesUntil, until) }); err != nil {
 		return api.Unavailable{Err: err}
 	}
-	err := s.awaitReplay(ctx, ReaderName(required))
+	var err error
+	if required := s.required(); required != "" { // read after the notice, because a standby can become required at any time
+		err = s.awaitReplay(ctx, ReaderName(required))
+	}
 	if err == nil {
 		err = change()
 	}
@@ -76,7 +78,12 @@ func (s *Site) ChangeMode(ctx context.Context, change func() error) error {
 func (s *Site) awaitReplay(ctx context.Context, reader string) error {
 	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
 	defer cancel()
-	for index := s.groups.Status(groups.System).Applied; s.gate.Position(reader, groups.System) < index; {
+	// The group's status can be older than its state, and would let a standby pass that lacks only the notice.
+	index, err := s.groups.CatchUp(ctx, groups.System)
+	if err != nil {
+		return api.Unavailable{Err: err}
+	}
+	for s.gate.Position(reader, groups.System) < index {
 		if !task.Sleep(ctx, parkInterval) {
 			return api.Conflict{Err: fmt.Errorf("the standby would not learn of the new replication mode, and could still be promoted. "+
 				"Bring it back. Or make sure that it is not promoted, and first run: understudy standby forget --force %s",

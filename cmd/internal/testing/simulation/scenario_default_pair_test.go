@@ -102,6 +102,19 @@ func TestAModeChangesOnlyWithTheKnowledgeOfTheRequiredStandby(t *testing.T) {
 	}
 }
 
+// An idle standby lacks only the notice of the change, so an index that is one entry too old lets it pass.
+func TestAStandbyThatLacksOnlyTheNoticeStopsAChangeOfTheMode(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		primary, standby := startDefaultPair(w, ByInvitation)
+		for range 5 {
+			time.Sleep(Between(w.Random("idle"), 5*time.Second, 6*time.Second))
+			heal := partition(w, []string{primary.Name}, []string{standby.Name})
+			primary.mustRefuse(http.MethodPut, "/api/global-parameters/"+api.ModeParameter, `{"value":{"link-confirm":"async"}}`, "would not learn")
+			heal()
+		}
+	})
+}
+
 func TestTheEndOfAutomaticFailoverKeepsAPairSynchronous(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		protectedSites(w, 1, 1, ByInvitation)
