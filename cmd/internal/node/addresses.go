@@ -23,7 +23,7 @@ func (n *Node) recordAddress(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	own := core.NodeAddress{Node: n.cfg.NodeID, Address: n.ClientAddress(), Level: n.levels.Reads()}
+	own := core.NodeAddress{Node: n.plan.Node, Address: n.ClientAddress(), Level: n.levels.Reads()}
 	known := func() bool { return slices.Contains(n.groups.Addresses(), own) }
 	if known() {
 		return
@@ -43,13 +43,12 @@ func (n *Node) correctPeerAddress(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	members, _ := n.cfg.Members() // the settings were validated
-	want := members[n.cfg.NodeID]
+	want := n.plan.Address()
 	if host, port := management.HostPort(want); host == "" || port == 0 || net.ParseIP(host).IsUnspecified() {
 		return // no other node could dial it
 	}
 	for _, s := range n.groups.Statuses() {
-		if was := s.Addresses[n.cfg.NodeID]; was != want && slices.Equal(s.Voters, []uint64{n.cfg.NodeID}) {
+		if was := s.Addresses[n.plan.Node]; was != want && slices.Equal(s.Voters, []uint64{n.plan.Node}) {
 			if err := n.groups.Node().Readdress(ctx, want); err == nil {
 				n.log.Info("corrected this node's recorded peer address", "from", was, "to", want)
 			} else if ctx.Err() == nil {
@@ -72,9 +71,9 @@ func (n *Node) ClientAddress() string {
 
 // listenAddress returns the address at which clients reach the first listener with one of the protocols, or "".
 func listenAddress(n *Node, protocols ...string) string {
-	host, _ := management.HostPort(n.cfg.Peer)
-	if n.plan != nil {
-		host, _ = management.HostPort(n.plan.Address)
+	host, _ := management.HostPort(n.plan.Peer)
+	if n.plan.Discovery != nil {
+		host, _ = management.HostPort(n.plan.Address())
 	}
 	for _, l := range n.listeners {
 		if !slices.Contains(protocols, l.protocol) {
@@ -130,9 +129,9 @@ func (n *Node) Hosts() []string {
 			hosts = append(hosts, known[id])
 		}
 	}
-	add(n.cfg.NodeID)
+	add(n.plan.Node)
 	for _, id := range n.groups.Members() {
-		if id != n.cfg.NodeID {
+		if id != n.plan.Node {
 			add(id)
 		}
 	}

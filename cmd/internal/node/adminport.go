@@ -123,6 +123,8 @@ func (n *Node) openManagement() (err error) {
 		Timeline:   n.timeline,
 		Process:    n.readProcess,
 		Config:     n.cfg,
+		Peer:       n.plan.Peer,
+		Advertised: n.plan.Address(),
 		PeerTLS:    n.protectsPeerPort(),
 		WeakSecret: n.cfg.HasWeakPeerSecret(),
 		Settings:   n.settings,

@@ -75,7 +75,7 @@ func (n *Node) openClients() error {
 			Referrals:       func() []string { return n.site.Referrals() },
 			SiteHosts:       n.sitemap.Hosts,
 			Replicated:      n.sitemap.Replicated,
-			Slow:            func() bool { return n.avoided(n.cfg.NodeID) },
+			Slow:            func() bool { return n.avoided(n.plan.Node) },
 			Unavailable:     n.unavailable,
 			Deployment:      n.sitemap.Deployment,
 			Ticket: func(text string, peer net.Addr) (*auth.Identity, error) {

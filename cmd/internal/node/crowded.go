@@ -22,7 +22,7 @@ const (
 
 // fitForClients reports whether other nodes may send their connections here.
 func (n *Node) fitForClients() bool {
-	return n.Ready() == nil && !n.unavailable() && !n.avoided(n.cfg.NodeID) && !n.mover.Draining(n.cfg.NodeID)
+	return n.Ready() == nil && !n.unavailable() && !n.avoided(n.plan.Node) && !n.mover.Draining(n.plan.Node)
 }
 
 // crowdTask returns the task with which a crowded node asks sidecars to move connections to idle nodes.

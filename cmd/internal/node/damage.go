@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/salvage"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/scrub"
@@ -71,7 +70,7 @@ func (n *Node) requireUsableData() error {
 		return err
 	}
 	id := n.dir.Identity()
-	hasPeers := id.Joined || strings.Contains(n.cfg.Cluster, ",") || scrub.IsReplicated(n.dir) == nil
+	hasPeers := id.Joined || len(n.plan.Members) > 1 || scrub.IsReplicated(n.dir) == nil
 	if id.ClusterID == "" || (n.seed != nil && !n.seed.Taken) {
 		return nil
 	}

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -16,48 +14,10 @@ import (
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
-// This file starts a node in the role that start_declared.go has found, and applies the declared protection.
-
-// aloneFile marks a node that has begun its site's cluster by itself. With the setting cluster as its first membership, it
-// would wait for the nodes that wait to join it.
-const aloneFile = "began-alone"
+// This file applies the declared protection.
 
 // errRoleLost ends an attempt to start whose role no longer fits.
 var errRoleLost = errors.New("the node has to ask the sites again")
-
-// takeRole is findPlace for the setting sites.
-func (n *Node) takeRole() error {
-	c, known := &n.cfg, n.dir.Identity()
-	alone, err := n.dir.Has(aloneFile)
-	c.Join = ""
-	switch role := n.o.role; {
-	case c.LinkSeed != 0: // a rejoin has replaced the settings
-	case n.dir.Fresh() && role.Action == declared.Join:
-		c.Join = "https://" + strings.Join(role.Addresses, ",https://")
-		n.becomeJoiner()
-	case known.Joined, known.JoinedBefore:
-		if known.NodeID%successorIncrement == c.NodeID%successorIncrement {
-			n.takeID(known.NodeID)
-		}
-		n.unattended = known.Joined
-		c.Cluster = ""
-	case alone, n.dir.Fresh():
-		c.Cluster = fmt.Sprintf("%d=%s", c.NodeID, c.Peer)
-		if role.Action == declared.Follow {
-			c.LinkSeed = c.NodeID
-		}
-	}
-	n.o.Config = *c
-	return err
-}
-
-// requireRole keeps a node from founding a cluster unless all sites have just answered that they are empty.
-func (n *Node) requireRole() error {
-	if n.cfg.Sites != "" && n.founding && n.o.role.Action != declared.Found {
-		return errRoleLost
-	}
-	return nil
-}
 
 // takeSitesSecret makes the link port answer the nodes of the declared sites.
 func (n *Node) takeSitesSecret() error {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -33,73 +32,19 @@ var errSettling = errors.New("the node has joined the cluster, and is taking up 
 
 // forming is the state of a node whose cluster comes from RabbitMQ's configuration.
 type forming struct {
-	plan      *discovery.Plan    // nil if the node takes no part in discovery
-	discovery *discovery.Service // nil if plan is nil
+	discovery *discovery.Service // nil if the node takes no part in discovery
 	joinAt    string             // the peer address of the cluster that an empty node must join, or ""
-	found     discovery.Place    // set if this process has joined through discovery
 	settling  atomic.Bool        // the node has joined, and does not have its vote yet
 	hadPeer   atomic.Bool
-	attached  atomic.Pointer[time.Time] // when the groups of a node with a plan began to run
-	joinURLs  []string                  // --join of an empty node, even if findPlace has cleared the setting
-	founded   bool                      // a node at --join has answered that the cluster exists
+	attached  atomic.Pointer[time.Time] // when the groups of a node with discovery began to run
 	seededNow bool                      // this process has loaded the initial snapshot
 	filling   complete.Filling
 	leaving
 }
 
-// adoptPlan gives a node with a plan of discovery its id and its address. A new standby is set up
-// from a fixed list of members instead.
-func (n *Node) adoptPlan() error {
-	c := &n.cfg
-	plan := c.RabbitMQ.Formation()
-	if plan == nil || c.Cluster != "" { // a rejoin has its own list
-		return nil
-	}
-	known := n.dir.Identity()
-	if !n.dir.Fresh() && !known.ReadsCookie && len(plan.Nodes) > 0 && plan.Founder == "" {
-		plan = n.keepDefaultPort(*plan)
-	}
-	cluster, id, fixed := plan.Fixed()
-	switch standby := n.loader.startsAsStandby(); {
-	case standby && n.dir.Fresh() && !fixed:
-		return errors.New("a standby's nodes are not discovered: set cluster, node-id and peer")
-	case standby && plan.Size > 1 && fixed && (n.dir.Fresh() || known.NodeID == id):
-		c.Cluster = cluster
-		c.NodeID = id
-	case n.dir.Fresh():
-		n.takeAddress(c.NodeID, plan)
-	default:
-		n.takeAddress(known.NodeID, plan)
-	}
-	if !n.loader.startsAsStandby() {
-		n.plan = plan
-	}
-	n.o.Config = *c
-	return nil
-}
-
-// keepDefaultPort adapts a list of nodes to data from a version that always used the default port. The
-// members' addresses have that port.
-func (n *Node) keepDefaultPort(plan discovery.Plan) *discovery.Plan {
-	plan.Port = discovery.DefaultPort
-	plan.Address = net.JoinHostPort(discovery.Host(plan.Name), plan.Port)
-	if _, translated := n.cfg.RabbitMQ.Translated.Settings["peer"]; translated {
-		host, _, _ := net.SplitHostPort(n.cfg.Peer) // the settings were validated
-		n.cfg.Peer = net.JoinHostPort(host, plan.Port)
-	}
-	return &plan
-}
-
-// takeAddress sets the node's id, and the address that it advertises to its peers.
-func (n *Node) takeAddress(id uint64, plan *discovery.Plan) {
-	n.cfg.NodeID = id
-	n.cfg.Cluster = fmt.Sprintf("%d=%s", id, plan.Address)
-	n.o.Config = n.cfg
-}
-
 // openDiscovery returns nil if the node takes no part in discovery.
 func (n *Node) openDiscovery() (*discovery.Service, error) {
-	if n.plan == nil {
+	if n.plan.Discovery == nil {
 		return nil, nil
 	}
 	port, err := peerPort(n)
@@ -108,7 +53,7 @@ func (n *Node) openDiscovery() (*discovery.Service, error) {
 	}
 	exposed := n.peerGuard != nil && !n.requiresPeerSecret()
 	return discovery.Open(discovery.Options{
-		Plan: *n.plan, Transport: port, Exposed: exposed, Probed: admin.Probes(&n.adminHandler), Files: n.dir, Logger: n.log,
+		Plan: *n.plan.Discovery, Transport: port, Exposed: exposed, Probed: admin.Probes(&n.adminHandler), Files: n.dir, Logger: n.log,
 	})
 }
 
@@ -116,47 +61,32 @@ func (n *Node) openDiscovery() (*discovery.Service, error) {
 func peerPort(n *Node) (transport.Options, error) {
 	peerTLS, err := n.peerTLS()
 	return transport.Options{
-		Listen: n.cfg.Peer, TLS: peerTLS, Guard: n.peerGuard, Network: n.o.Network, ConnectionsMax: n.shares.Peers, Logger: n.log,
+		Listen: n.plan.Peer, TLS: peerTLS, Guard: n.peerGuard, Network: n.o.Network, ConnectionsMax: n.shares.Peers, Logger: n.log,
 	}, err
 }
 
 // showWaiting makes the admin port report why the node has no cluster yet.
 func (n *Node) showWaiting(reason string) { n.serveStarting(isWaiting+"for its cluster: "+reason, nil) }
 
-// discover finds the cluster of an empty node. Meanwhile the admin port reports why the node waits.
-func (n *Node) discover(ctx context.Context) (err error) {
-	if n.discovery, err = n.openDiscovery(); n.discovery == nil || err != nil {
-		return err
+// prepareDiscovery opens the node's part in discovery, if it has one.
+func (n *Node) prepareDiscovery() (err error) {
+	if n.discovery, err = n.openDiscovery(); n.discovery != nil && err == nil {
+		n.onClose(n.discovery.Close)
 	}
-	n.onClose(n.discovery.Close)
-	if !n.dir.Fresh() {
-		return nil
-	}
-	if n.plan.Size != 1 || n.joinAt != "" {
+	return err
+}
+
+// discover finds the cluster of an empty node.
+func (n *Node) discover(ctx context.Context) (discovery.Place, error) {
+	if n.plan.Discovery.Size != 1 || n.joinAt != "" {
 		n.showWaiting(api.ErrFilling.Error() + ", and is asking the other nodes")
 	}
-	n.found, err = n.discovery.Find(ctx, n.joinAt, n.showWaiting)
-	if n.found.ID != 0 {
-		n.takeAddress(n.found.ID, n.plan)
+	found, err := n.discovery.Find(ctx, n.joinAt, n.showWaiting)
+	if found.ID != 0 {
 		n.settling.Store(true)
 		n.showWaiting(api.ErrFilling.Error())
 	}
-	return explainPeerPort(err)
-}
-
-// finishDiscovery follows the claim of the data directory. A node that has joined treats its
-// definitions as at a later start, because the cluster has had its first.
-func (n *Node) finishDiscovery() error {
-	if n.discovery != nil {
-		if err := n.discovery.ForgetSeen(); err != nil {
-			return err
-		}
-	}
-	if err := n.forgetDeparture(); err != nil || n.found.ID == 0 {
-		return err
-	}
-	n.loader.pending.Store(nil)
-	return n.loader.takeDefinitions()
+	return found, err
 }
 
 // inquired returns the function that answers other nodes' discovery.
@@ -225,20 +155,20 @@ func (n *Node) takeVote(ctx context.Context) error {
 	if n.mover.Planned() && !replaces && !n.isLearnerOfSmallGroup() {
 		return nil
 	}
-	return n.management.Placement.PromoteMember(ctx, n.Name(), n.cfg.NodeID)
+	return n.management.Placement.PromoteMember(ctx, n.Name(), n.plan.Node)
 }
 
 // isLearnerOfSmallGroup reports whether this node is a learner of a group that cannot lose a voter.
 func (n *Node) isLearnerOfSmallGroup() bool {
 	return slices.ContainsFunc(n.groups.Statuses(), func(s replication.Status) bool {
-		return len(s.Voters) < placement.TolerantVoters && slices.Contains(s.Learners, n.cfg.NodeID)
+		return len(s.Voters) < placement.TolerantVoters && slices.Contains(s.Learners, n.plan.Node)
 	})
 }
 
 // predecessors returns the members that have this node's address, and do not run.
 func (n *Node) predecessors() []api.Member {
 	return slices.DeleteFunc(n.management.Cluster().Members, func(m api.Member) bool {
-		return m.ID == n.cfg.NodeID || m.Address != n.plan.Address || m.Running
+		return m.ID == n.plan.Node || m.Address != n.plan.Address() || m.Running
 	})
 }
 
@@ -269,7 +199,8 @@ func (n *Node) hasPeer() bool {
 
 // missesPeers reports whether the node should have peers, and has never had one.
 func (n *Node) missesPeers() bool {
-	return n.plan != nil && (n.plan.Size > 1 || (n.plan.Size == 0 && n.dir.Identity().Provisional)) && !n.hasPeer()
+	d := n.plan.Discovery
+	return d != nil && (d.Size > 1 || (d.Size == 0 && n.dir.Identity().Provisional)) && !n.hasPeer()
 }
 
 // holdsClients reports whether clients must wait, because a confirmed message would have one copy
@@ -307,7 +238,7 @@ func (n *Node) AwaitsPeers() bool {
 	if since == nil || time.Since(*since) < peersWait || n.draining.Load() || n.excluded() != nil || n.Filling() != "" {
 		return false
 	}
-	absent := func(id uint64) bool { return id != n.cfg.NodeID && !n.groups.Node().Reachable(id) }
+	absent := func(id uint64) bool { return id != n.plan.Node && !n.groups.Node().Reachable(id) }
 	return slices.ContainsFunc(n.groups.Statuses(), func(s replication.Status) bool {
 		present := slices.DeleteFunc(slices.Clone(s.Voters), absent)
 		return s.Leader == 0 && len(s.Voters) > 0 && len(present) <= len(s.Voters)/2
@@ -321,7 +252,7 @@ func (m member) Membership() discovery.Membership {
 	n := m.n
 	s := n.groups.Status(groups.System)
 	x := discovery.Membership{
-		Self: n.cfg.NodeID, Groups: len(n.groups.Data()), Members: s.Addresses, Removed: s.Removed, Voters: len(s.Voters),
+		Self: n.plan.Node, Groups: len(n.groups.Data()), Members: s.Addresses, Removed: s.Removed, Voters: len(s.Voters),
 	}
 	if x.Voters > 1 || (n.formed.Load() && n.isCaughtUp()) { // otherwise the claim is not known yet
 		x.Cluster = n.ClusterID()
@@ -338,7 +269,7 @@ func (m member) Claim() discovery.Claim {
 
 func (m member) Missing() (addresses []string) {
 	for _, x := range m.n.management.Cluster().Members {
-		if !x.Running && x.Address != m.n.plan.Address {
+		if !x.Running && x.Address != m.n.plan.Address() {
 			addresses = append(addresses, x.Address)
 		}
 	}

@@ -29,7 +29,7 @@ func (n effects) Applied(group uint64, fx *core.Effects) {
 		n.reports.applied(group, fx)
 	}
 	if group == groups.System {
-		n.accounts.Applied(n.cfg.NodeID, fx)
+		n.accounts.Applied(n.plan.Node, fx)
 		return
 	}
 	if len(fx.Grown) > 0 {

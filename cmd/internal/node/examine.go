@@ -17,7 +17,7 @@ func Examine(ctx context.Context, o RestoreOptions, read func(*groups.Set) error
 		return err
 	}
 	err = n.withPast(ctx, o.Past, func() error {
-		if err := standby.Replay(ctx, n.groups, n.levels.Reads(), n.cfg.Peer, n.seed, o.Past); err != nil {
+		if err := standby.Replay(ctx, n.groups, n.levels.Reads(), n.plan.Peer, n.seed, o.Past); err != nil {
 			return err
 		}
 		return read(n.groups)

@@ -175,7 +175,7 @@ func (n *Node) propose(last *proposal) {
 	}
 	g, err := n.groups.Raft(group)
 	justProposed := kind == last.kind && group == last.group && time.Since(last.at) < proposalPause
-	if err != nil || g.Status().Leader != n.cfg.NodeID || justProposed {
+	if err != nil || g.Status().Leader != n.plan.Node || justProposed {
 		return
 	}
 	if kind == entry.KindUserPut && n.noPassword != nil { // an earlier start had a password, but did not get this far
@@ -193,7 +193,7 @@ func (n *Node) propose(last *proposal) {
 // comes from the primary.
 func (n *Node) formStandby(last *proposal) {
 	g := n.groups.System().Raft()
-	if n.groups.ClusterID() != "" || g.Status().Leader != n.cfg.NodeID || time.Since(last.at) < proposalPause {
+	if n.groups.ClusterID() != "" || g.Status().Leader != n.plan.Node || time.Since(last.at) < proposalPause {
 		return
 	}
 	id := n.dir.Identity().ClusterID // already set if the node started from an initial snapshot

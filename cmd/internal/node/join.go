@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/discovery"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/internal/peersecret"
@@ -39,32 +40,66 @@ var errLogin = errors.New("--default-user and its password must be those of an a
 
 // joining is a new node's request to join a cluster through the admin API, or its routes at a peer port.
 type joining struct {
-	cfg            config.Config
-	password       string // the default user's password
-	unattended     bool
+	urls           []string
+	self           api.NewMember
+	user, password string
+	succeeds       bool // the node takes a new id if its own was removed
 	timeout, pause time.Duration
 	web            *http.Client
 	log            *slog.Logger
 }
 
-// join asks the cluster at the --join URLs to add this node as a learner, and returns that
-// cluster's description. Meanwhile the admin port reports that the node is waiting.
-func (n *Node) join(ctx context.Context) (api.Cluster, error) {
+// join asks the cluster at the plan's URLs to add this node as a learner.
+func (n *Node) join(ctx context.Context) (discovery.Place, error) {
 	n.serveStarting(isWaiting+"to join its cluster (--join)", nil)
-	j, err := n.joining(n.password)
+	j, err := n.joining(n.plan.Join)
 	if err != nil {
-		return api.Cluster{}, err
+		return discovery.Place{}, err
 	}
 	defer j.web.CloseIdleConnections()
 	cluster, err := j.run(ctx)
-	if err != nil {
-		return cluster, err
+	if err == nil {
+		err = adoptPair(ctx, n, j)
 	}
-	n.takeID(j.cfg.NodeID)
-	return cluster, adoptPair(ctx, n, j)
+	if err != nil && n.secret != nil && ctx.Err() == nil { // the site's cluster may have changed
+		err = fmt.Errorf("%w: %w", errRoleLost, err)
+	}
+	return discovery.Place{Cluster: cluster.ID, ID: j.self.ID, Groups: cluster.Groups}, err
 }
 
-func (n *Node) joining(password string) (*joining, error) {
+// clusterAtJoin returns the cluster at the URLs that the plan watches, if there is one. An error means that one
+// of those nodes has not answered whether it has a cluster.
+func (n *Node) clusterAtJoin(ctx context.Context) (listed startup.Listing, unanswered error) {
+	if n.plan.Watch == nil {
+		return listed, nil
+	}
+	j, err := n.joining(n.plan.Watch)
+	if err != nil {
+		return listed, err
+	}
+	defer j.web.CloseIdleConnections()
+	for _, u := range j.urls {
+		var cluster api.Cluster
+		ctx, cancel := context.WithTimeout(ctx, placeTimeout)
+		err := j.call(ctx, http.MethodGet, strings.TrimRight(u, "/")+clusterPath, nil, &cluster)
+		cancel()
+		switch {
+		case err == nil && cluster.ID != "":
+			listed = startup.Listing{Cluster: cluster.ID, Removed: cluster.Removed}
+			for _, m := range cluster.Members {
+				listed.Members = append(listed.Members, m.ID)
+			}
+			return listed, nil
+		case errors.Is(err, errLogin):
+			return listed, err
+		case err != nil && !errors.As(err, new(noCluster)):
+			unanswered = fmt.Errorf("%s: %w", u, err)
+		}
+	}
+	return listed, unanswered
+}
+
+func (n *Node) joining(urls []string) (*joining, error) {
 	web, err := certs.WebOn(n.o.host(), n.cfg.AdminCA)
 	if err != nil {
 		return nil, fmt.Errorf("--admin-ca: %w", err)
@@ -76,19 +111,25 @@ func (n *Node) joining(password string) (*joining, error) {
 	if ports, ok := web.Transport.(*http.Transport); ok {
 		ports.RegisterProtocol(config.PeerScheme, discovery.Joiner{Transport: port})
 	}
-	timeout := joinLimit
-	if n.secret != nil { // --join has the link ports of this site, which need no password
-		web, password, timeout = n.secret.Client(n.o.host()), "", joinTimeout
+	j := &joining{
+		urls:     urls,
+		self:     api.NewMember{ID: n.plan.Node, Address: n.plan.Peer},
+		user:     n.cfg.DefaultUser,
+		succeeds: n.plan.Unattended,
+		timeout:  joinLimit,
+		pause:    joinPause,
+		web:      web,
+		log:      n.log,
 	}
-	return &joining{
-		cfg:        n.cfg,
-		password:   password,
-		unattended: n.unattended,
-		timeout:    timeout,
-		pause:      joinPause,
-		web:        web,
-		log:        n.log,
-	}, nil
+	if n.cfg.Proxy() {
+		j.self.Role = api.RoleProxy
+	}
+	if n.secret != nil { // the URLs are the link ports of this site, which need no password
+		j.web, j.timeout = n.secret.Client(n.o.host()), joinTimeout
+	} else {
+		j.password, _ = n.cfg.Password() // takePassword has reported an unusable one
+	}
+	return j, nil
 }
 
 // run retries the request while the cluster is unreachable or still forming. A refusal, the timeout
@@ -132,7 +173,7 @@ type noCluster struct{ error }
 func (j *joining) round(ctx context.Context) (api.Cluster, error) {
 	var errs []error
 	refused := false
-	for _, u := range j.cfg.JoinURLs() {
+	for _, u := range j.urls {
 		cluster, err := j.at(ctx, strings.TrimRight(u, "/"))
 		if err == nil {
 			return cluster, nil
@@ -159,26 +200,20 @@ func (j *joining) at(ctx context.Context, base string) (api.Cluster, error) {
 	if cluster.Groups < 1 || cluster.Groups > placement.GroupsMax {
 		return cluster, fmt.Errorf("that cluster reports %d data groups, which is not a valid number", cluster.Groups)
 	}
-	if j.unattended { // the cluster may have been down when findPlace asked
-		j.cfg.NodeID = successorID(j.cfg.NodeID, cluster.Removed)
-	}
-	self := api.NewMember{ID: j.cfg.NodeID, Address: j.cfg.Peer}
-	if j.cfg.Proxy() {
-		self.Role = api.RoleProxy
+	if j.succeeds {
+		j.self.ID = startup.Successor(j.self.ID, cluster.Removed)
 	}
 	for _, m := range cluster.Members {
-		if m.ID == self.ID && m.Address == self.Address && j.cfg.Proxy() { // "nodes add" may not have named the role
-			break
-		}
-		if m.ID == j.cfg.NodeID && m.Address == j.cfg.Peer { // an earlier attempt has added this node
-			return cluster, nil
-		}
-		if m.ID == j.cfg.NodeID {
+		switch {
+		case m.ID != j.self.ID:
+		case m.Address != j.self.Address:
 			return cluster, fmt.Errorf("that cluster has a node %d already, at %s: choose another --node-id, or remove that member first",
 				m.ID, m.Address)
+		case j.self.Role != api.RoleProxy: // an earlier attempt has added this node; "nodes add" may not have named a proxy's role
+			return cluster, nil
 		}
 	}
-	return cluster, j.call(ctx, http.MethodPost, base+membersPath, self, nil)
+	return cluster, j.call(ctx, http.MethodPost, base+membersPath, j.self, nil)
 }
 
 // call asks the admin API of another node as the default user.
@@ -195,7 +230,7 @@ func (j *joining) call(ctx context.Context, method, to string, body, into any) e
 		return err
 	}
 	r.Header.Set("Content-Type", contentTypeJSON)
-	r.SetBasicAuth(j.cfg.DefaultUser, j.password)
+	r.SetBasicAuth(j.user, j.password)
 	answer, err := j.web.Do(r)
 	if err != nil && r.URL.Scheme == config.PeerScheme && !errors.Is(err, peersecret.ErrMismatch) {
 		return notYet{errors.Unwrap(err)} // a node that is starting, or that waits itself, refuses inquiries

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
@@ -61,11 +60,10 @@ func joiningFake(t *testing.T, respond func(call int64) (status int, body string
 		fmt.Fprint(w, body)
 	}))
 	t.Cleanup(s.Close)
-	c := config.Default()
-	c.NodeID = 4
-	c.Peer = "10.0.0.4:7400"
-	c.Join = s.URL
-	return &joining{cfg: c, web: http.DefaultClient, timeout: time.Hour, pause: time.Millisecond, log: slog.New(slog.DiscardHandler)}
+	return &joining{
+		urls: []string{s.URL}, self: api.NewMember{ID: 4, Address: "10.0.0.4:7400"},
+		web: http.DefaultClient, timeout: time.Hour, pause: time.Millisecond, log: slog.New(slog.DiscardHandler),
+	}
 }
 
 func TestAJoinRetriesTemporaryErrorsAndEndsAtARefusal(t *testing.T) {
@@ -91,7 +89,7 @@ func TestAJoinRetriesTemporaryErrorsAndEndsAtARefusal(t *testing.T) {
 		{200, `{"id":"x","groups":4097}`, "4097 data groups"},
 	} {
 		j := joiningFake(t, func(int64) (int, string) { return c.status, c.body })
-		j.cfg.Join += "," + "http://" + nodetest.Addresses(t, 1)[0] // an unreachable URL, which alone would be retried
+		j.urls = append(j.urls, "http://"+nodetest.Addresses(t, 1)[0]) // an unreachable URL, which alone would be retried
 		_, err := j.run(t.Context())
 		wantError(t, err, "cannot join the cluster:", c.want, "connection refused")
 	}

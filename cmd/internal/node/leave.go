@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"maps"
 	"net/http"
 	"path/filepath"
@@ -92,14 +93,22 @@ func (n *Node) depart() error {
 		return nil
 	}
 	if !n.dir.Fresh() {
-		aside := filepath.Join(datadir.LeftDir, cmp.Or(n.dir.Identity().ClusterID, "unformed"))
-		if err := n.dir.SetAside(aside, clusterFiles); err != nil {
+		if err := setAside(n.dir, n.log); err != nil {
 			return err
 		}
-		n.log.Warn("this node has left its former cluster, whose data is moved aside and can be deleted", "path", n.dir.Path(aside))
 	}
 	n.departed = true
 	return departure{Through: d.Through}.write(n.dir)
+}
+
+// setAside empties a node that leaves its cluster, and keeps its data in a subdirectory.
+func setAside(dir *datadir.Dir, log *slog.Logger) error {
+	aside := filepath.Join(datadir.LeftDir, cmp.Or(dir.Identity().ClusterID, "unformed"))
+	if err := dir.SetAside(aside, clusterFiles); err != nil {
+		return err
+	}
+	log.Warn("this node has left its former cluster, whose data is moved aside and can be deleted", "path", dir.Path(aside))
+	return nil
 }
 
 // forgetDeparture removes the record of a departure that is complete.
@@ -131,7 +140,7 @@ func (n *Node) awaitCatchUp(ctx context.Context) {
 func (n *Node) claimOnCluster() discovery.Claim {
 	system := n.groups.Status(groups.System)
 	provisional := n.dir.Identity().Provisional && n.missesPeers()
-	isNew := n.founding && len(system.Learners) == 0 && !n.hasPeer()
+	isNew := n.founds() && len(system.Learners) == 0 && !n.hasPeer()
 	switch {
 	case len(system.Voters) > 1, !provisional && !isNew, n.isPaired(), n.mayHoldMessages():
 		return discovery.Firm
@@ -189,9 +198,9 @@ func (n *Node) takeStock() error {
 		return nil
 	}
 	system := n.groups.Status(groups.System)
-	known := n.caughtUp || n.founding
+	known := n.caughtUp || n.founds()
 	n.left = holdings{known: known, paired: n.isPaired(), members: maps.Clone(system.Addresses)}
-	delete(n.left.members, n.cfg.NodeID)
+	delete(n.left.members, n.plan.Node)
 	n.left.alone = len(n.left.members) == 0 && (known || !n.dir.Identity().Joined)
 	n.left.messages = n.left.alone && n.mayHoldMessages()
 	if to := n.givingWayTo.Load(); to != nil && known && n.claimOnCluster() != discovery.Firm {
@@ -236,7 +245,7 @@ func (r resting) close() error {
 
 // wasRemoved reports whether a cluster is this node's, and has removed it.
 func (r resting) wasRemoved(other discovery.Located) bool {
-	return other.Cluster == r.dir.Identity().ClusterID && slices.Contains(other.Removed, r.n.cfg.NodeID)
+	return other.Cluster == r.dir.Identity().ClusterID && slices.Contains(other.Removed, r.n.plan.Node)
 }
 
 // reset makes the node start anew, unless it is a member of a larger cluster.

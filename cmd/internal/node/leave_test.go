@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/discovery"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups/groupstest"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/core/coretest"
@@ -29,8 +30,8 @@ func loneNode(t *testing.T, set *groups.Set, id datadir.Identity) *Node {
 	t.Cleanup(func() { _ = dir.Close() })
 	id.NodeID, id.Groups = 1, 1
 	groupstest.Must(t, errors.Join(dir.Claim(id), dir.SetClusterID("ours")))
-	n := &Node{groups: set, dir: dir, log: slog.New(slog.DiscardHandler), founding: true}
-	n.cfg.NodeID = 1
+	n := &Node{groups: set, dir: dir, log: slog.New(slog.DiscardHandler)}
+	n.plan = startup.Plan{State: startup.Found, Node: 1}
 	n.draining.Store(true)
 	n.givingWayTo.Store(new("rival"))
 	return n
@@ -110,14 +111,16 @@ func TestOnlyANewOrProvisionalLoneNodeGivesWay(t *testing.T) {
 			n := loneNode(t, c.Nodes[0].Set, datadir.Identity{Provisional: x.provisional, Joined: x.joined})
 			n.draining.Store(!x.failed)
 			n.hadPeer.Store(x.hadPeer)
-			n.founding = !x.restarted
+			if x.restarted {
+				n.plan.State = startup.Resume
+			}
 			n.groups.SetRegistered(groupstest.Data, !x.behind)
 			n.caughtUp = n.isCaughtUp()
 			switch {
 			case x.noRival:
 				n.givingWayTo.Store(nil)
 			case x.expectsPeers:
-				n.plan = &discovery.Plan{Size: 3}
+				n.plan.Discovery = &discovery.Plan{Size: 3}
 			case x.linked:
 				n.cfg.LinkServeTokenFile = "token"
 			case x.standby:

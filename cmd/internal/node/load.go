@@ -19,6 +19,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/core"
@@ -48,6 +49,7 @@ type toLoad struct {
 // loader loads the definitions that a node is started with.
 type loader struct {
 	cfg     *config.Config
+	plan    *startup.Plan
 	dir     *datadir.Dir
 	log     *slog.Logger
 	pending atomic.Pointer[toLoad] // nil if nothing is left to load
@@ -66,7 +68,7 @@ func (l *loader) takeDefinitions() error {
 	}
 	sources := l.translatedParameters()
 	once := append(l.translatedVhosts(), l.translatedPermissions()...)
-	if (l.cfg.LoadDefinitions == "" && sources == nil && once == nil && !l.replacesSingleRabbitMQ()) || l.cfg.Join != "" {
+	if (l.cfg.LoadDefinitions == "" && sources == nil && once == nil && !l.replacesSingleRabbitMQ()) || l.plan.Join != nil {
 		return nil
 	}
 	files, err := readSources(l.cfg.LoadDefinitions)

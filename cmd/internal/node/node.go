@@ -33,6 +33,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/remotegate"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/salvage"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/scrub"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/streams"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
@@ -111,8 +112,8 @@ type Options struct {
 	Salvaged func(salvage.Report)
 	watched  *salvage.Disk // FS, during a recovery
 	damage   *damage.Registry
-	evidence scrub.Evidence // the other nodes' answers just before this attempt to start
-	role     declared.Role  // of a node with the setting sites whose directory is empty
+	evidence scrub.Evidence  // the other nodes' answers just before this attempt to start
+	sites    startup.Answers // the verdict for a node with the setting sites whose directory is empty
 	// Export writes the unreplicated messages of a former primary that rejoins. May be nil.
 	Export      rejoin.Export
 	repickAfter time.Duration // set by tests: rejoin.Options.RepickAfter
@@ -136,7 +137,7 @@ type Node struct {
 	Control *Control
 
 	o       Options
-	cfg     config.Config // as at the start; o.Live has the current values of reloadable settings
+	cfg     config.Config // never changes; o.Live has the current values of reloadable settings, and plan the node's place
 	log     *slog.Logger
 	limits  *limits.Tally
 	metrics *telemetry.Metrics
@@ -163,7 +164,6 @@ type Node struct {
 	accounts   *accounts.Service
 	site       *standby.Site
 	downloaded bool          // this process has downloaded an initial snapshot
-	founding   bool          // this process began with an empty directory, to form a new primary
 	seeded     int           // the number of groups that started from an initial snapshot
 	seed       *standby.Seed // the initial snapshot that is to be installed, or nil
 	gate       *gate.Gate
@@ -176,6 +176,7 @@ type Node struct {
 	rejoin     *rejoin.Service
 	declared   *declared.Service
 	tasks
+	placing
 	paired
 	forming
 	drills *drill.Service
@@ -197,10 +198,9 @@ type Node struct {
 	password   string // the password of a new cluster's first user
 	noPassword error  // why password is not set
 
-	loader     *loader
-	unattended bool // the node joins and becomes a voter without an operator; see findPlace
-	clusterID  atomic.Pointer[string]
-	formed     atomic.Bool // the cluster has its id, the first vhost and the first user, or had them
+	loader    *loader
+	clusterID atomic.Pointer[string]
+	formed    atomic.Bool // the cluster has its id, the first vhost and the first user, or had them
 
 	served    atomic.Bool // this process has served clients as a primary
 	draining  atomic.Bool
@@ -275,7 +275,7 @@ func (n *Node) Alone() bool {
 func (n *Node) Started() <-chan struct{} { return n.ready }
 
 // Name returns the node's name in listings.
-func (n *Node) Name() string { return api.NodeName(n.cfg.NodeID) }
+func (n *Node) Name() string { return api.NodeName(n.plan.Node) }
 
 // ClusterID returns the cluster's UUID, or "" while the cluster forms.
 func (n *Node) ClusterID() string { return *n.clusterID.Load() }

@@ -3,13 +3,14 @@ package node
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"net"
 	"net/http"
 	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/site/declared"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/discovery"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 	"github.com/understudy-mq/understudy/internal/platform"
 )
@@ -24,67 +25,48 @@ type paired struct {
 	linkHost platform.Host // for calls to the other site and the witness
 	pairing  *pairing.Service
 	secret   *pairing.Secret // nil without the setting sites
-	invited  *api.Cluster    // the standby that will add this node, by its invitation
 }
 
-// acceptInvitation pairs with the primary through the invitation in --pair-file, if the node is
-// new.
-func (n *Node) acceptInvitation(ctx context.Context) (err error) {
-	n.invited, err = acceptOrReturn(ctx, n)
-	if n.cfg.PairFile != "" && (n.invited != nil || n.cfg.Join != "" || n.dir.Identity().Joined) {
-		n.unattended = true
-	}
-	if (n.cfg.PairFile != "" || n.o.role.Action == declared.Follow) && n.dir.Fresh() && n.loader.pending.Swap(nil) != nil {
-		n.log.Info("--load-definitions is ignored at this start: a standby gets its definitions from the primary")
-	}
-	followPair(n)
+func (n *Node) openKeys() (err error) {
+	n.keys, err = pairing.Open(n.dir)
 	return err
 }
 
-// acceptOrReturn redeems the node's invitation. That works only once, and only at a primary, so a member
-// with a new volume returns through its own cluster instead.
-func acceptOrReturn(ctx context.Context, n *Node) (*api.Cluster, error) {
-	first, _ := n.cfg.Members() // the settings were validated
-	returned := false
-	tryReturn := func() bool {
-		returned = returned || (n.dir.Fresh() && len(first) > 1 && n.joinIfFound(ctx) == nil && n.unattended)
-		return returned
-	}
-	accepting, cancel := context.WithCancel(ctx)
-	defer cancel()
+// acceptInvitation redeems the invitation in --pair-file. If that takes long, it ends without a refusal, so that the node
+// can listen for its own cluster.
+func (n *Node) acceptInvitation(ctx context.Context) error {
+	accepting, interrupt := context.WithCancelCause(ctx)
+	defer interrupt(nil)
 	due := time.Now().Add(invitationWait)
-	invited, err := pairing.Accept(accepting, n.linkPort, n.log, func(reason string) {
-		if time.Now().After(due) {
-			if tryReturn() {
-				cancel()
-			}
-			due = time.Now().Add(invitationWait)
-		}
+	cluster, err := pairing.Accept(accepting, n.linkPort, &n.plan, n.log, func(reason string) {
 		n.serveStarting(reason, nil)
+		if time.Now().After(due) {
+			interrupt(errors.New(reason))
+		}
 	})
-	if err != nil && tryReturn() {
-		err = nil
+	a := &n.answers
+	switch {
+	case err == nil:
+		a.Invited = discovery.Place{Cluster: cluster.ID, Groups: cluster.Groups}
+	case ctx.Err() != nil:
+		return err
+	case accepting.Err() != nil:
+		a.Obstacle = context.Cause(accepting)
+	default:
+		a.Obstacle, a.Refused = err, true
 	}
-	return invited, err
-}
-
-// followPair makes the other site the node's primary, unless the settings name one.
-func followPair(n *Node) {
-	if n.cfg.LinkSource == "" && n.keys.Pair().Follows {
-		n.cfg.LinkSource = strings.Join(n.keys.Sources(), ",")
-	}
+	return nil
 }
 
 // adoptPair copies the pinned keys of the cluster that the node has joined, so that it can
 // replicate from its first start on. A cluster that is not paired has none.
 func adoptPair(ctx context.Context, n *Node, j *joining) error {
-	for _, u := range n.cfg.JoinURLs() {
+	for _, u := range j.urls {
 		var p api.Pair
 		once, cancel := context.WithTimeout(ctx, placeTimeout)
 		err := j.call(once, http.MethodGet, strings.TrimRight(u, "/")+"/api/link/pair", nil, &p)
 		cancel()
 		if err == nil {
-			defer followPair(n)
 			return n.keys.Adopt(p)
 		}
 	}

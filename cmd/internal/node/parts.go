@@ -26,7 +26,7 @@ import (
 // openGroups opens every group's state, and creates the node's components that need only the
 // groups.
 func (n *Node) openGroups() error {
-	set := groups.New(n.cfg.NodeID, n.dir.Identity().Groups, n.log)
+	set := groups.New(n.plan.Node, n.dir.Identity().Groups, n.log)
 	n.groups = set
 	n.clusterID.Store(new(n.dir.Identity().ClusterID))
 	n.backedUp = lastbackup.Open(set, n.dir, n.log)
@@ -120,7 +120,7 @@ func (n *Node) openBroker() error {
 func (n *Node) newBroker() *session.Broker {
 	trace, published := n.trace()
 	return session.New(session.Options{
-		Node:           n.cfg.NodeID,
+		Node:           n.plan.Node,
 		Logger:         n.log,
 		Access:         n.accounts.Registry(),
 		DeniedTo:       n.denied,
@@ -160,7 +160,7 @@ func (n *Node) openSite() error {
 		StopTime: func() time.Duration { return n.o.Live.Now().Drain() },
 	})
 	n.sitemap = newSitemap(n)
-	unchecked, err := standby.Unchecked(n.dir, n.cfg.Witness, n.founding)
+	unchecked, err := standby.Unchecked(n.dir, n.cfg.Witness, n.founds())
 	if err != nil {
 		return err
 	}
@@ -168,6 +168,7 @@ func (n *Node) openSite() error {
 		Addresses:  n.sitemap,
 		Drain:      n.drain,
 		Config:     n.cfg,
+		Primary:    n.plan.Primary,
 		Host:       n.linkHost,
 		Logger:     n.log,
 		Dir:        n.dir,

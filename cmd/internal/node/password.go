@@ -17,7 +17,7 @@ func (n *Node) takePassword() error {
 		n.password = rand.Text()
 		n.noPassword = nil
 	}
-	formsStandby := n.cfg.Standby || n.cfg.LinkSeed != 0 || (n.cfg.PairFile != "" && n.cfg.Join == "")
+	formsStandby := n.plan.Inherits && (n.cfg.PairFile == "" || n.plan.Join == nil)
 	switch {
 	case !n.dir.Fresh(), n.cfg.DefaultPassFile == "" && formsStandby:
 		return nil

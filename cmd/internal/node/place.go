@@ -4,31 +4,26 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"net/http"
-	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/discovery"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
+	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/internal/founding"
-	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
-// An orchestrator starts all nodes with the same --cluster and --join, and gives each an ordinal as
-// --node-id. This file decides whether such a node founds the cluster, joins it, or replaces a
-// removed node.
+// This file finds a node's place. Package startup decides; the node reads its directory, asks the questions, and
+// carries out the plan.
 
-// successorIncrement is added to a removed node's id to get the id of its replacement, because ids are
-// never reused.
-const successorIncrement = 100
-
-// mustJoinFile marks a node that has seen its cluster, and so never founds one.
-const mustJoinFile = "must-join"
+// The files that mark a directory: see startup.Directory.
+const (
+	mustJoinFile = "must-join"
+	aloneFile    = "began-alone"
+)
 
 // placeTimeout is how long a node with an empty data directory waits for an existing cluster to
 // respond.
@@ -38,195 +33,245 @@ const placeTimeout = 3 * time.Second
 // not change.
 const isWaiting = "the node is waiting "
 
-// findPlace clears either --cluster or --join if both are set, and gives the replacement of a
-// removed node its new id. It is the first step of the start.
-func (n *Node) findPlace(ctx context.Context) error {
-	c := &n.cfg
-	if c.Sites != "" {
-		return n.takeRole()
+// placing is the state with which a node finds its place. Only the start changes it.
+type placing struct {
+	plan     startup.Plan
+	answers  startup.Answers
+	rejoined startup.Rejoin
+}
+
+// founds reports whether this process began with an empty directory, to form a new primary.
+func (n *Node) founds() bool { return n.plan.State == startup.Found }
+
+// identityOf returns the part of a directory's facts that its identity has.
+func identityOf(dir *datadir.Dir) startup.Directory {
+	id := dir.Identity()
+	if dir.Fresh() {
+		return startup.Directory{}
 	}
-	if c.Cluster == "" || c.Join == "" {
-		return nil
+	return startup.Directory{
+		Node: id.NodeID, Cluster: id.ClusterID, Groups: id.Groups, Joined: id.Joined, JoinedBefore: id.JoinedBefore,
+		DefaultPort: !id.ReadsCookie,
 	}
-	mustJoin, err := n.leaveUnformed()
-	if err != nil {
+}
+
+// decide makes the plan for the directory as it is, and the answers so far.
+func (n *Node) decide() error {
+	d := identityOf(n.dir)
+	d.Rejoin = n.rejoined
+	if d.Paired = n.keys.Paired(); n.keys.Pair().Follows {
+		d.Follows = n.keys.Sources()
+	}
+	var errs [5]error
+	d.MustJoin, errs[0] = n.dir.Has(mustJoinFile)
+	d.BeganAlone, errs[1] = n.dir.Has(aloneFile)
+	d.Departed, errs[2] = n.dir.Has(departureFile)
+	d.AwaitsSnapshot, errs[3] = standby.IsExpected(n.dir)
+	d.Seed, errs[4] = standby.UnfinishedSeed(n.dir)
+	if err := errors.Join(errs[:]...); err != nil {
 		return err
 	}
-	known := n.dir.Identity()
-	if known.ClusterID == "" {
-		n.joinURLs = c.JoinURLs()
+	if n.plan = startup.Decide(n.cfg.Start(), d, n.answers); n.plan.State == startup.Refuse {
+		return n.plan.Reason
 	}
-	if n.dir.Fresh() {
-		first, _ := c.Members() // the settings were validated
-		// Without an answer, a first member still founds nothing before it has asked the others.
-		if cluster, _ := n.clusterAtJoin(ctx); cluster != nil && cluster.ID != "" {
-			n.founded = true
-			n.takeID(successorID(c.NodeID, cluster.Removed))
-			mustJoin = mustJoin || !hasMember(cluster, c.NodeID)
-		}
-		n.unattended = mustJoin || first[c.NodeID] == "" || (n.founded && len(first) == 1)
-	} else {
-		n.unattended = known.Joined
-		if (known.Joined || known.JoinedBefore) && known.NodeID%successorIncrement == c.NodeID%successorIncrement {
-			n.takeID(known.NodeID)
-		}
-	}
-	switch {
-	case n.unattended:
-		n.becomeJoiner()
-	case known.JoinedBefore: // a recovered node has its members on disk, and --cluster may not list its id
-		c.Cluster = ""
-		c.Join = ""
-	default:
-		c.Join = ""
-	}
-	n.o.Config = *c
 	return nil
 }
 
-func hasMember(cluster *api.Cluster, id uint64) bool {
-	return slices.ContainsFunc(cluster.Members, func(m api.Member) bool { return m.ID == id })
+// findPlace asks and decides until the plan is final. Meanwhile the admin port reports why the node waits.
+func (n *Node) findPlace(ctx context.Context) error {
+	unasked := n.answers
+	var logged time.Time
+	for {
+		switch p := n.plan; p.State {
+		case startup.Ask:
+			n.answers.Asked |= p.Question
+			if err := n.ask(ctx, p.Question); err != nil {
+				return explainPeerPort(err)
+			}
+		case startup.Wait:
+			if time.Since(logged) > reasonLogged {
+				logged = time.Now()
+				n.log.Warn("the node is waiting for its cluster", "reason", p.Reason)
+			}
+			n.showWaiting(p.Reason.Error())
+			if !task.Sleep(ctx, joinPause) {
+				return fmt.Errorf("stopped before this node found its cluster: %w", p.Reason)
+			}
+			n.answers = unasked
+		default:
+			return n.takePlace()
+		}
+		if err := n.decide(); err != nil {
+			return err
+		}
+	}
+}
+
+// ask adds the answer to a question to the node's answers.
+func (n *Node) ask(ctx context.Context, q startup.Question) (err error) {
+	switch a := &n.answers; q {
+	case startup.AskJoinURLs:
+		n.showWaiting(checksForCluster)
+		a.Listed, _ = n.clusterAtJoin(ctx) // without an answer, a first member still asks the other members
+	case startup.AskCallers:
+		return n.askCallers(ctx, n.showWaiting)
+	case startup.AskSeedCallers:
+		a.SeedCalled, err = n.askSeedCallers(ctx)
+	case startup.AskOtherSite:
+		n.showWaiting("it checks whether the other site has data")
+		a.Holder, err = rejoin.FindHolder(ctx, rejoin.Options{
+			Config: n.cfg, Primary: n.plan.Primary, Host: n.linkHost, Dir: n.dir, Keys: n.keys, Logger: n.log,
+		})
+	case startup.AskDiscovery:
+		a.Discovered, err = n.discover(ctx)
+	case startup.AskInviter:
+		return n.acceptInvitation(ctx)
+	case startup.AskAdmission:
+		a.Admitted, err = n.join(ctx)
+	case startup.AskSites:
+		return errRoleLost
+	}
+	return err
+}
+
+const checksForCluster = "it checks whether the cluster exists already"
+
+// askCallers listens for the members of an existing cluster, and asks at the URLs that the plan watches.
+func (n *Node) askCallers(ctx context.Context, show func(reason string)) error {
+	port, err := peerPort(n)
+	if err != nil {
+		return err
+	}
+	waiting := show
+	if reason := n.plan.Reason; reason != nil { // it has the remedy
+		waiting = func(string) { show(reason.Error()) }
+	}
+	waiting(checksForCluster)
+	ask := func(ctx context.Context) (bool, error) {
+		listed, err := n.clusterAtJoin(ctx)
+		if errors.Is(err, errLogin) { // a node that checks logins has a cluster
+			return true, nil
+		}
+		return listed.Cluster != "", err
+	}
+	n.answers.Called, err = discovery.Lookout{Transport: port, Ask: ask, Waiting: waiting}.Search(ctx)
+	if n.answers.Exists = errors.Is(err, founding.ErrExists); n.answers.Exists {
+		return nil
+	}
+	return err
+}
+
+// askSeedCallers listens for the members of the standby whose initial snapshot the node has not finished.
+func (n *Node) askSeedCallers(ctx context.Context) (discovery.Place, error) {
+	port, err := peerPort(n)
+	cluster, unreadable := standby.UnfinishedSeed(n.dir)
+	if err = errors.Join(err, unreadable); err != nil {
+		return discovery.Place{}, err
+	}
+	return discovery.AwaitCall(ctx, port, cluster, n.rejoined.Peers)
+}
+
+// takePlace makes the directory fit a final plan.
+func (n *Node) takePlace() error {
+	p := &n.plan
+	if p.Unattended && p.Discovery == nil && p.Node != n.cfg.NodeID {
+		n.log.Info("this node replaces a removed node", "removed", n.cfg.NodeID, "node", p.Node)
+	}
+	if n.answers.Called.ID != 0 || n.answers.Exists {
+		n.log.Warn("the data directory is empty, but the cluster exists: this node joins it")
+	}
+	if p.State == startup.Resume && n.cfg.PairFile != "" && n.rejoined.Sources == nil {
+		n.linkPort.WarnOfUnusedInvitation(n.log)
+	}
+	if p.State == startup.Join || p.State == startup.Seed { // the cluster has had its first start, or its primary has
+		if n.loader.pending.Swap(nil) != nil && p.Inherits {
+			n.log.Info("--load-definitions is ignored at this start: a standby gets its definitions from the primary")
+		}
+	}
+	if p.State == startup.Join {
+		n.filling.Joined = n.dir.Fresh()
+		if err := n.dir.Join(p.Node, p.Cluster, p.Groups); err != nil {
+			return err
+		}
+	}
+	if p.DiscardSeed {
+		n.log.Warn("the data directory is a copy from before the standby cluster formed: this node joins that cluster")
+		return standby.DiscardSeed(n.dir)
+	}
+	return nil
+}
+
+// claim gives the data directory this node's identity, or checks the one that it has.
+func (n *Node) claim() error {
+	want := datadir.Identity{NodeID: n.plan.Node, Groups: n.plan.Groups, Provisional: n.plan.Provisional, Balance: balanceNewClusters}
+	if n.seed != nil && n.plan.State != startup.Join { // a standby has its primary's number of groups
+		n.seeded = len(n.seed.Seed.Files)
+		want.Groups = n.seeded - 1
+		want.ClusterID = n.seed.Standby
+		if !n.dir.Fresh() { // a rejoin claims the directory before the snapshot arrives
+			if err := n.dir.SetGroups(want.Groups); err != nil {
+				return err
+			}
+		}
+	}
+	return n.dir.Claim(want)
+}
+
+// forgetSearch removes the records that an empty node has needed. A node that has joined treats its
+// definitions as at a later start, because the cluster has had its first.
+func (n *Node) forgetSearch() error {
+	if n.discovery != nil {
+		if err := n.discovery.ForgetSeen(); err != nil {
+			return err
+		}
+	}
+	if err := n.forgetDeparture(); err != nil || n.plan.State != startup.Join || n.plan.Inherits {
+		return err
+	}
+	return n.loader.takeDefinitions()
+}
+
+// awaitsCallers reports whether a single node listens for later members before it elects itself. With a witness,
+// that wait would turn each restart into a failover, and the standby notices an older copy instead.
+func (n *Node) awaitsCallers() bool {
+	return !n.seededNow && n.plan.MayHaveGrown && (n.cfg.Witness == "" || len(n.rejoined.Peers) > 0)
 }
 
 // joinIfExcluded restarts a first member as a joining node if the cluster at --join exists without it, as after a restore
 // into another node. The node could otherwise found a second cluster as soon as that one is away.
 func (n *Node) joinIfExcluded(ctx context.Context) {
-	for !n.unattended && len(n.joinURLs) > 0 && n.ClusterID() == "" && task.Sleep(ctx, joinPause) {
-		cluster, _ := n.clusterAtJoin(ctx)
-		if cluster == nil || cluster.ID == "" || hasMember(cluster, n.cfg.NodeID) || n.ClusterID() != "" {
+	for n.plan.Watch != nil && n.ClusterID() == "" && task.Sleep(ctx, joinPause) {
+		listed, _ := n.clusterAtJoin(ctx)
+		if listed.Cluster == "" || slices.Contains(listed.Members, n.plan.Node) || n.ClusterID() != "" {
 			continue
 		}
 		if err := n.dir.Replace(mustJoinFile, nil); err != nil {
 			n.log.Warn("cannot record that this node must join its cluster", "error", err)
 			continue
 		}
-		n.log.Warn("the cluster exists without this node, which starts again to join it", "cluster", cluster.ID)
+		n.log.Warn("the cluster exists without this node, which starts again to join it", "cluster", listed.Cluster)
 		n.restart()
 		return
 	}
 }
 
-// leaveUnformed reports whether the node has seen a cluster that exists without it. It then moves the files of its own
-// attempt to form one aside.
-func (n *Node) leaveUnformed() (mustJoin bool, err error) {
-	known := n.dir.Identity()
-	if mustJoin, err = n.dir.Has(mustJoinFile); !mustJoin || n.dir.Fresh() || known.ClusterID != "" {
-		return mustJoin, err
-	}
-	return true, n.dir.SetAside(filepath.Join(datadir.LeftDir, "unformed"), clusterFiles)
-}
-
-// becomeJoiner clears the settings with which the node would found a cluster. A joining node takes its
-// members, its role and its data from the cluster.
-func (n *Node) becomeJoiner() {
-	n.unattended = true
-	n.cfg.Cluster = ""
-	n.cfg.Standby = false
-	if n.cfg.LinkSeed == n.cfg.NodeID {
-		n.cfg.LinkSeed = 0
-	}
-	n.o.Config = n.cfg
-}
-
-// foundsAlone reports whether the node is about to found a cluster by itself, at an address that
-// other nodes may have joined before. Discovery and invitations have their own checks.
-func (n *Node) foundsAlone() bool {
-	c := &n.cfg
-	first, _ := c.Members() // the settings were validated
-	if !n.dir.Fresh() || len(first) > 1 || c.Join != "" || c.PairFile != "" || n.plan != nil {
-		return false
-	}
-	host, _, _ := net.SplitHostPort(first[c.NodeID])
-	return len(n.joinURLs) > 0 || (host != "" && !platform.IsLoopback(host) && !net.ParseIP(host).IsUnspecified())
-}
-
-// lookForCluster makes the only first member join its cluster, if that exists already.
-func (n *Node) lookForCluster(ctx context.Context) error {
-	if !n.foundsAlone() {
+// leaveUnformed moves the files of a node's attempt to form a cluster aside, if it has seen that one exists without it.
+func (n *Node) leaveUnformed() error {
+	if n.dir.Fresh() || n.dir.Identity().ClusterID != "" || n.cfg.Join == "" {
 		return nil
 	}
-	return n.joinIfFound(ctx)
-}
-
-// joinIfFound listens for an existing cluster, and makes the node join it.
-func (n *Node) joinIfFound(ctx context.Context) error {
-	port, err := peerPort(n)
-	if err != nil {
+	if mustJoin, err := n.dir.Has(mustJoinFile); !mustJoin {
 		return err
 	}
-	n.showWaiting("it checks whether the cluster exists already")
-	ask := func(ctx context.Context) (bool, error) {
-		cluster, err := n.clusterAtJoin(ctx)
-		return cluster != nil, err
-	}
-	n.found, err = discovery.Lookout{Transport: port, Ask: ask, Waiting: n.showWaiting}.Search(ctx)
-	switch {
-	case errors.Is(err, founding.ErrExists):
-	case err != nil, n.found.ID == 0:
-		return explainPeerPort(err)
-	case n.found.ID != n.cfg.NodeID && (len(n.joinURLs) == 0 || n.found.ID%successorIncrement != n.cfg.NodeID%successorIncrement):
-		return fmt.Errorf("cluster %s expects its node %d at this peer address: start with --node-id %[2]d, or choose another --peer",
-			n.found.Cluster, n.found.ID)
-	default:
-		n.takeID(n.found.ID)
-	}
-	n.log.Warn("the data directory is empty, but the cluster exists: this node joins it")
-	n.cfg.Join = strings.Join(n.joinURLs, ",")
-	n.becomeJoiner()
-	n.loader.pending.Store(nil)
-	return nil
-}
-
-// successorID returns id, or the id of its replacement if a node with that id has been removed.
-func successorID(id uint64, removed []uint64) uint64 {
-	for slices.Contains(removed, id) {
-		id += successorIncrement
-	}
-	return id
-}
-
-// takeID sets the node's id. It must be called before the node has claimed its data directory.
-func (n *Node) takeID(id uint64) {
-	if id != n.cfg.NodeID {
-		n.log.Info("this node replaces a removed node", "removed", n.cfg.NodeID, "node", id)
-	}
-	n.cfg.NodeID = id
-	n.o.Config.NodeID = id
-}
-
-// clusterAtJoin returns the cluster that a node at --join belongs to, or nil. An error means that one
-// of those nodes has not answered whether it has a cluster.
-func (n *Node) clusterAtJoin(ctx context.Context) (_ *api.Cluster, unanswered error) {
-	if len(n.joinURLs) == 0 {
-		return nil, nil
-	}
-	password, _ := n.cfg.Password() // later steps report an unusable password or CA file
-	j, err := n.joining(password)
-	if err != nil {
-		return nil, err
-	}
-	defer j.web.CloseIdleConnections()
-	for _, u := range n.joinURLs {
-		var cluster api.Cluster
-		ctx, cancel := context.WithTimeout(ctx, placeTimeout)
-		err := j.call(ctx, http.MethodGet, strings.TrimRight(u, "/")+clusterPath, nil, &cluster)
-		cancel()
-		switch {
-		case err == nil && cluster.ID != "", errors.Is(err, errLogin): // a node that checks logins has a cluster
-			return &cluster, nil
-		case err != nil && !errors.As(err, new(noCluster)):
-			unanswered = fmt.Errorf("%s: %w", u, err)
-		}
-	}
-	return nil, unanswered
+	return setAside(n.dir, n.log)
 }
 
 // becomeVoter makes this node a voter once it has caught up, if it has joined automatically, under
 // an orchestrator or with --pair-file. It does nothing for a proxy, or if the placement planner
 // chooses the voters.
 func (n *Node) becomeVoter(ctx context.Context) {
-	for n.unattended && !n.cfg.Proxy() {
-		if n.Ready() == nil && (n.mover.Planned() || n.management.Placement.PromoteMember(ctx, n.Name(), n.cfg.NodeID) == nil) {
+	for n.plan.Unattended && !n.cfg.Proxy() {
+		if n.Ready() == nil && (n.mover.Planned() || n.management.Placement.PromoteMember(ctx, n.Name(), n.plan.Node) == nil) {
 			return
 		}
 		if !task.Sleep(ctx, joinPause) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/replication"
@@ -186,7 +187,7 @@ func TestRecoverTakesOneGroupOrDiscardsThoseWithoutAReplica(t *testing.T) {
 			t.Fatalf("the groups %v were discarded: %v", r.Discarded, err)
 		}
 		c := second.cfg // with the settings of an orchestrator's node, whose id and groups came from the cluster
-		c.NodeID += successorIncrement
+		c.NodeID = startup.Successor(c.NodeID, []uint64{c.NodeID})
 		c.Cluster = fmt.Sprint(c.NodeID, "=", c.Peer)
 		c.Groups++
 		alone := start(t, c)

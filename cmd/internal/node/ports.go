@@ -43,10 +43,8 @@ const (
 
 // listen opens the ports early, so that an address in use fails the start. Later steps serve them.
 func (n *Node) listen() (err error) {
-	if n.keys, err = pairing.Open(n.dir); err != nil {
-		return err
-	}
 	n.linkPort = pairing.NewPort(n.linkHost, n.keys, &n.cfg)
+	n.linkPort.Follow(&n.plan)
 	n.onClose(n.closePorts)
 	if n.cfg.TLSCert != "" {
 		files := certs.Files{Cert: n.cfg.TLSCert, Key: n.cfg.TLSKey, CA: n.cfg.TLSCA, RequireClient: n.cfg.TLSRequireClientCert}
@@ -210,13 +208,13 @@ func (n *Node) Listeners() []api.Listener {
 	if l := n.linkPort.Listener(); l != nil {
 		add(protocolLink, l.Addr().String())
 	}
-	add(management.ProtocolClustering, n.cfg.Peer)
+	add(management.ProtocolClustering, n.plan.Peer)
 	return rows
 }
 
 // Describe returns one line with the node's id, its cluster and its listening addresses.
 func (n *Node) Describe() string {
-	s := fmt.Sprintf("node %d of cluster %s", n.cfg.NodeID, n.ClusterID())
+	s := fmt.Sprintf("node %d of cluster %s", n.plan.Node, n.ClusterID())
 	for _, l := range n.listeners {
 		s += fmt.Sprintf(", %s on %s", l.protocol, l.Addr())
 	}

@@ -100,15 +100,10 @@ func translatedSource(list string, entries any) []definitions.Source {
 	return []definitions.Source{{Name: "RabbitMQ's configuration", Text: jsontext.Marshal(map[string]any{list: entries})}}
 }
 
-// startsAsStandby reports whether the cluster gets its definitions from a primary.
-func (l *loader) startsAsStandby() bool {
-	return l.cfg.Standby || l.cfg.LinkSeed != 0 || l.cfg.PairFile != ""
-}
-
 // translatedParameters returns the global parameters of RabbitMQ's configuration as definitions.
 func (l *loader) translatedParameters() []definitions.Source {
 	t := l.cfg.RabbitMQ.Translated
-	if t == nil || t.Parameters == nil || l.startsAsStandby() {
+	if t == nil || t.Parameters == nil || l.plan.Inherits {
 		return nil
 	}
 	return translatedSource("global_parameters", t.Parameters)
@@ -117,7 +112,7 @@ func (l *loader) translatedParameters() []definitions.Source {
 // translatedVhosts returns the further vhosts of the default user as definitions, at a first start.
 func (l *loader) translatedVhosts() []definitions.Source {
 	t := l.cfg.RabbitMQ.Translated
-	if t == nil || t.UserVhosts == nil || !l.dir.Fresh() || l.startsAsStandby() {
+	if t == nil || t.UserVhosts == nil || !l.dir.Fresh() || l.plan.Inherits {
 		return nil
 	}
 	var vhosts []map[string]string
@@ -132,7 +127,7 @@ func (l *loader) translatedVhosts() []definitions.Source {
 // translatedPermissions returns default_permissions as definitions, at a first start.
 func (l *loader) translatedPermissions() []definitions.Source {
 	t := l.cfg.RabbitMQ.Translated
-	if t == nil || t.UserPermissions == nil || !l.dir.Fresh() || l.startsAsStandby() {
+	if t == nil || t.UserPermissions == nil || !l.dir.Fresh() || l.plan.Inherits {
 		return nil
 	}
 	p := *t.UserPermissions
@@ -144,10 +139,8 @@ func (l *loader) translatedPermissions() []definitions.Source {
 // replacesSingleRabbitMQ reports whether this is the first start of a single node with RabbitMQ's
 // configuration.
 func (l *loader) replacesSingleRabbitMQ() bool {
-	members, _ := l.cfg.Members() // the settings were validated
-	plan := l.cfg.RabbitMQ.Formation()
-	single := len(members) == 1 && (plan == nil || plan.Size == 1)
-	return l.cfg.RabbitMQ.Translated != nil && single && !l.startsAsStandby() && l.dir.Fresh()
+	single := len(l.plan.Members) == 1 && (l.plan.Discovery == nil || l.plan.Discovery.Size == 1)
+	return l.cfg.RabbitMQ.Translated != nil && single && !l.plan.Inherits && l.dir.Fresh()
 }
 
 // firstClass returns the placement rule that gives the confirmed class to the replacement of a single
@@ -191,5 +184,5 @@ func (n *Node) keepToDefinitions(ctx context.Context, d *definitions.File) error
 // lockedFirstUser reports whether the first user must not get the public password. A cluster needs
 // a user even where RabbitMQ would create none.
 func (n *Node) lockedFirstUser() bool {
-	return n.loader.onlyDefinedUsers() && n.cfg.DefaultPass == "" && n.cfg.DefaultPassFile == "" && n.cfg.Join == ""
+	return n.loader.onlyDefinedUsers() && n.cfg.DefaultPass == "" && n.cfg.DefaultPassFile == "" && n.plan.Join == nil
 }

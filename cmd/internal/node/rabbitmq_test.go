@@ -20,6 +20,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/spf13/pflag"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/config/rabbitkeys"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs/certstest"
@@ -80,9 +81,9 @@ func TestAListOfNodesKeepsTheDefaultPortInTheDataOfAnOlderVersion(t *testing.T) 
 	dir, err := datadir.Open(nil, c.Data, o.program())
 	succeed(t, err)
 	n := newNode(o, dir)
-	succeed(t, errors.Join(n.adoptPlan(), n.close(t.Context())))
-	if n.cfg.Peer != ":25672" || n.cfg.Cluster != "2=a:25672" {
-		t.Errorf("the node listens on %s, as the member %s", n.cfg.Peer, n.cfg.Cluster)
+	succeed(t, errors.Join(n.decide(), n.close(t.Context())))
+	if n.plan.Peer != ":25672" || fmt.Sprint(n.plan.Members) != "map[2:a:25672]" {
+		t.Errorf("the node listens on %s, as the member %v", n.plan.Peer, n.plan.Members)
 	}
 }
 
@@ -188,7 +189,8 @@ func TestOnlyANewSingleNodeWithRabbitMQsConfigurationUsesTheConfirmedClass(t *te
 
 	members := switched(t, settings(t, 1), "heartbeat = 30", "")
 	members.Cluster = "1=" + members.Peer + ",2=127.0.0.1:1"
-	if l := (loader{cfg: &members}); l.replacesSingleRabbitMQ() {
+	plan := startup.Decide(members.Start(), startup.Directory{}, startup.Answers{})
+	if l := (loader{cfg: &members, plan: &plan}); l.replacesSingleRabbitMQ() {
 		t.Error("a member of a cluster gets the confirmed class")
 	}
 }

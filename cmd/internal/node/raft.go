@@ -7,6 +7,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
@@ -17,10 +18,6 @@ import (
 // startRaft starts the groups, and listens for peers unless listen is "". Effects flow from here
 // on.
 func (n *Node) startRaft(listen string) error {
-	peers, err := n.cfg.Members()
-	if err != nil {
-		return err
-	}
 	peerTLS, err := n.peerTLS()
 	if err != nil {
 		return err
@@ -38,17 +35,17 @@ func (n *Node) startRaft(listen string) error {
 				n.scrub.Opened()
 			}
 		},
-		NodeID:  n.cfg.NodeID,
+		NodeID:  n.plan.Node,
 		Dir:     n.dir.Path(datadir.LogDir),
 		FS:      n.dir.FS(),
 		Disk:    n.space,
 		Damage:  n.o.damage,
 		Network: n.o.Network,
 		Listen:  listen,
-		Peers:   peers,
+		Peers:   n.plan.Members,
 		Join:    n.dir.Identity().Joined,
-		Founded: n.founded || (len(peers) > 1 && n.remembersCluster()),
-		Standby: n.cfg.Standby,
+		Founded: n.plan.State == startup.Refill || (len(n.plan.Members) > 1 && n.remembersCluster()),
+		Standby: n.plan.Standby,
 		Seeded:  n.seeded > 0, SeededGroups: n.seeded,
 		Companions:   n.dir.Companions(),
 		MayLoseEnd:   n.mayLoseEnd,

@@ -83,10 +83,10 @@ func RecoverGroup(ctx context.Context, o Options, group uint64, discard bool) (o
 		if err != nil {
 			return err
 		}
-		n.cfg.Peer = addresses[n.cfg.NodeID]
-		delete(addresses, n.cfg.NodeID)
+		own := addresses[n.plan.Node]
+		delete(addresses, n.plan.Node)
 		others = slices.Sorted(maps.Keys(addresses))
-		return n.stayAlone(r.State)
+		return n.stayAlone(r.State, own)
 	})
 	return others, err
 }
@@ -94,11 +94,11 @@ func RecoverGroup(ctx context.Context, o Options, group uint64, discard bool) (o
 // beginEmpty makes this node the only member of a group of which it has no replica.
 func (n *Node) beginEmpty(g replication.Machine) error {
 	addresses, err := replication.MemberAddresses(n.groups.System().State.Conf())
-	n.cfg.Peer = addresses[n.cfg.NodeID]
-	if err != nil || n.cfg.Peer == "" {
+	own := addresses[n.plan.Node]
+	if err != nil || own == "" {
 		return errors.Join(errors.New("this node has not finished joining its cluster: run this on another node"), err)
 	}
-	return n.stayAlone(g)
+	return n.stayAlone(g, own)
 }
 
 // offline opens the store of a stopped node for work on a group, whose damage it removes first.
@@ -119,7 +119,6 @@ func offline(ctx context.Context, o Options, group uint64, discard bool, work fu
 
 // offlineIn opens the store in a directory that is open already for work, and closes both.
 func offlineIn(ctx context.Context, o Options, dir *datadir.Dir, work func(*Node) error) (err error) {
-	o.Config.NodeID, o.Config.Groups, o.Config.Cluster = dir.Identity().NodeID, dir.Identity().Groups, ""
 	n := newNode(o, dir)
 	if n.seed, err = standby.WholeSeed(dir); err != nil {
 		return errors.Join(err, n.close(ctx))
@@ -147,7 +146,7 @@ func (n *Node) recover(ctx context.Context, before standby.Copy, discard bool) (
 			"choose another survivor, restore a backup, or add --discard-missing", r.Discarded)
 	}
 	for _, g := range n.groups.Locals() {
-		if err := n.stayAlone(g.State); err != nil {
+		if err := n.stayAlone(g.State, n.plan.Peer); err != nil {
 			return r, fmt.Errorf("group %d: %w", g.ID, err)
 		}
 	}
@@ -172,12 +171,12 @@ func (n *Node) recover(ctx context.Context, before standby.Copy, discard bool) (
 
 // stayAlone makes this node the only member of a group, on disk. Without a replica the group begins
 // empty.
-func (n *Node) stayAlone(g replication.Machine) error {
+func (n *Node) stayAlone(g replication.Machine, address string) error {
 	index, term := g.Applied()
 	if len(g.Conf()) == 0 {
-		return g.ApplyConf(max(index, 1), max(term, 1), replication.FirstMembership(n.cfg.NodeID, n.cfg.Peer))
+		return g.ApplyConf(max(index, 1), max(term, 1), replication.FirstMembership(n.plan.Node, address))
 	}
-	conf, err := replication.SoloMembership(g.Conf(), n.cfg.NodeID, n.cfg.Peer)
+	conf, err := replication.SoloMembership(g.Conf(), n.plan.Node, address)
 	if err != nil {
 		return err
 	}
@@ -220,7 +219,7 @@ func (n *Node) behind(s replication.Status) string {
 	switch {
 	case s.Error != "":
 		return fmt.Sprintf("group %d stopped: %s", s.Group, s.Error)
-	case s.Leader != n.cfg.NodeID:
+	case s.Leader != n.plan.Node:
 		return fmt.Sprintf("group %d has no leader", s.Group)
 	case s.Applied < s.LastIndex:
 		return fmt.Sprintf("group %d has applied %d of %d entries", s.Group, s.Applied, s.LastIndex)

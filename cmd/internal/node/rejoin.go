@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
 	"github.com/understudy-mq/understudy/internal/platform"
@@ -10,7 +11,7 @@ import (
 
 // prepareRejoin carries out the remaining steps of a rejoin, and meanwhile explains them on the admin
 // port.
-func prepareRejoin(ctx context.Context, host platform.Host, o *Options, dir *datadir.Dir) error {
+func prepareRejoin(ctx context.Context, host platform.Host, o *Options, dir *datadir.Dir) (startup.Rejoin, error) {
 	port := &waitingPort{o: o}
 	defer port.close()
 	return rejoin.Prepare(ctx, host, dir, &o.Config, o.Export, o.Logger, port.explain)
@@ -23,6 +24,7 @@ func (n *Node) Rejoining() <-chan struct{} { return n.rejoin.Accepted() }
 func (n *Node) openRejoin() (err error) {
 	o := rejoin.Options{
 		Config:        n.cfg,
+		Primary:       n.plan.Primary,
 		Dir:           n.dir,
 		Groups:        n.groups,
 		Members:       n.mover,

@@ -47,12 +47,7 @@ func newRestoring(o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := newNode(o, dir)
-	n.cfg.LinkSource = ""
-	n.cfg.Standby = false
-	n.cfg.Cluster = ""
-	n.cfg.Join = ""
-	return n, nil
+	return newNode(o, dir), nil
 }
 
 // withPast loads a backup's snapshots, and runs the groups for the duration of work.
@@ -69,7 +64,7 @@ func (n *Node) withPast(ctx context.Context, past standby.Past, work func() erro
 
 func (n *Node) restore(ctx context.Context, past standby.Past, declared *declaredRestore) (r standby.Restored, err error) {
 	err = n.withPast(ctx, past, func() (err error) {
-		r, err = standby.Relive(ctx, n.groups, n.levels.Reads(), n.cfg.Peer, n.seed, past)
+		r, err = standby.Relive(ctx, n.groups, n.levels.Reads(), n.plan.Peer, n.seed, past)
 		if err != nil {
 			return err
 		}

@@ -33,7 +33,7 @@ func (n *Node) installSeed(ctx context.Context) error {
 		return nil
 	}
 	n.seededNow = !n.seed.Taken
-	return n.seed.Load(ctx, n.dir, n.groups, n.cfg.Peer, n.space.Read().Free)
+	return n.seed.Load(ctx, n.dir, n.groups, n.plan.Peer, n.space.Read().Free)
 }
 
 // fetchSeed downloads the initial snapshot if the node needs one. Meanwhile the admin port shows
@@ -54,7 +54,7 @@ func (n *Node) fetchSeed(ctx context.Context) (err error) {
 		},
 	}
 	n.seed, err = standby.FetchSeed(ctx, standby.SeedOptions{
-		Host: n.o.host(), Dir: n.dir, Config: &n.cfg, Keys: n.keys, Logger: n.log,
+		Host: n.o.host(), Dir: n.dir, Plan: &n.plan, Keys: n.keys, Logger: n.log, Compress: n.cfg.LinkCompress,
 		Free: func() int64 { return n.space.Read().Free },
 		Progress: func(now string, share float64) {
 			text.Store(&now)

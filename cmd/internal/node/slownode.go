@@ -52,14 +52,14 @@ func (n *Node) synced(seconds float64) {
 
 // avoided reports whether a member should be given no leadership, because it is slow.
 func (n *Node) avoided(id uint64) bool {
-	if id == n.cfg.NodeID {
+	if id == n.plan.Node {
 		return n.disk.Report().Limps()
 	}
 	return n.disk.PeerAvoided(id)
 }
 
 // avoidedAsSource reports whether standbys should read from a faster node than this one.
-func (n *Node) avoidedAsSource() bool { return n.avoided(n.cfg.NodeID) }
+func (n *Node) avoidedAsSource() bool { return n.avoided(n.plan.Node) }
 
 // peerStalled reports whether a write has been waiting for seconds at another member.
 func (n *Node) peerStalled(id uint64) bool { return n.disk.PeerStalled(id) }
@@ -103,7 +103,7 @@ func (n *Node) yieldTask() task.Task {
 	released := false                  // only once, because a sidecar that knows no other node comes back
 	return task.Every("leaderships on a slow node", yieldInterval, func(ctx context.Context) {
 		successors := n.disk.Successors()
-		released = released && n.avoided(n.cfg.NodeID)
+		released = released && n.avoided(n.plan.Node)
 		if len(successors) == 0 {
 			return
 		}

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 
 	"github.com/understudy-mq/understudy/amqp/listener"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/scrub"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/host/descriptors"
@@ -54,16 +54,19 @@ func startOnce(ctx context.Context, o Options) (_ *Node, failure error) {
 			failure = cause
 		}
 	}()
-	if err := prepareRejoin(ctx, host, &o, dir); err != nil {
+	rejoined, err := prepareRejoin(ctx, host, &o, dir)
+	if err != nil {
 		return nil, errors.Join(err, dir.Close())
 	}
 	n := newNode(o, dir)
+	n.rejoined, n.answers = rejoined, o.sites
 	if err := n.take(ctx, n.startSteps(ctx)); err != nil {
 		return nil, err
 	}
 	return n, nil
 }
 
+// newNode returns a node whose plan is to run alone, under the identity of its directory.
 func newNode(o Options, dir *datadir.Dir) *Node {
 	if o.Live == nil {
 		o.Live = config.Fixed(o.Config)
@@ -79,6 +82,8 @@ func newNode(o Options, dir *datadir.Dir) *Node {
 		met:    make(chan struct{}),
 		ready:  make(chan struct{}),
 	}
+	known := dir.Identity()
+	n.plan = startup.Alone(cmp.Or(known.NodeID, n.cfg.NodeID), n.cfg.Peer, cmp.Or(known.Groups, n.cfg.Groups))
 	n.givingWay = make(chan struct{})
 	n.restart = sync.OnceFunc(func() { close(n.givingWay) })
 	n.onClose(dir.Close)
@@ -90,7 +95,7 @@ func newNode(o Options, dir *datadir.Dir) *Node {
 	n.openDialer()
 	n.linkHost = n.o.host().Until(n.runner.Context())
 	n.Control = &Control{n: n, suspending: make(chan struct{})}
-	n.loader = &loader{cfg: &n.cfg, dir: dir, log: n.log}
+	n.loader = &loader{cfg: &n.cfg, plan: &n.plan, dir: dir, log: n.log}
 	return n
 }
 
@@ -112,26 +117,24 @@ type step func() error
 // those that change the data directory.
 func (n *Node) startSteps(ctx context.Context) []step {
 	return []step{
-		n.takePeerSecret, // findPlace may ask a peer port
-		func() error { return n.findPlace(ctx) },
 		n.depart,
+		n.leaveUnformed,
+		n.takePeerSecret,
 		n.checkRabbitMQ,
-		n.adoptPlan,
+		n.openKeys,
+		n.decide, // so far without answers
 		n.listen,
 		n.loader.takeDefinitions,
 		n.takePassword,
-		n.takePeerSecret, // again, because a node that has left its cluster requires the cookie
 		n.takeSitesSecret,
 		n.checkLDAP,
 		n.prepareAuthHTTP,
-		func() error { return n.lookForCluster(ctx) },
-		func() error { return n.acceptInvitation(ctx) },
-		func() error { return n.lookForStandby(ctx) },
+		n.prepareDiscovery,
+		func() error { return n.findPlace(ctx) },
 		func() error { return n.fetchSeed(ctx) },
-		func() error { return n.discover(ctx) },
-		func() error { return n.claim(ctx) },
+		n.claim,
 		n.requireUsableData,
-		n.finishDiscovery,
+		n.forgetSearch,
 		n.loader.keepDefinitions,
 		n.openAudit,
 		n.openTracing,
@@ -150,7 +153,7 @@ func (n *Node) startSteps(ctx context.Context) []step {
 		n.connect,
 		func() error { return n.installSeed(ctx) },
 		n.planStocktaking,
-		func() error { return n.startRaft(n.cfg.Peer) },
+		func() error { return n.startRaft(n.plan.Peer) },
 		n.attachDiscovery,
 		n.startSite,
 		n.connectBackups,
@@ -163,7 +166,7 @@ func (n *Node) startSteps(ctx context.Context) []step {
 // tasks.
 func (n *Node) offlineSteps(ctx context.Context) []step {
 	return []step{
-		func() error { return n.claim(ctx) },
+		n.claim,
 		n.openGroups,
 		n.openBroker,
 		n.openSite,
@@ -185,53 +188,6 @@ func (n *Node) take(ctx context.Context, steps []step) error {
 		}
 	}
 	return nil
-}
-
-// claim gives the data directory this node's identity, after joining the cluster if configured.
-func (n *Node) claim(ctx context.Context) error {
-	seed := n.seed
-	want := datadir.Identity{NodeID: n.cfg.NodeID, Groups: n.cfg.Groups}
-	switch known := n.dir.Identity(); {
-	case n.invited != nil:
-		want.Groups = n.invited.Groups
-		want.ClusterID = n.invited.ID
-		want.Joined = true
-	case n.found.ID != 0:
-		want.Groups = n.found.Groups
-		want.ClusterID = n.found.Cluster
-		want.Joined = true
-	case n.dir.Fresh() && n.cfg.Join != "":
-		cluster, err := n.join(ctx)
-		if err != nil && n.secret != nil && ctx.Err() == nil { // the site's cluster may have changed
-			return fmt.Errorf("%w: %w", errRoleLost, err)
-		}
-		if err != nil {
-			return err
-		}
-		want.NodeID = n.cfg.NodeID // the successor of a removed node has a new id now
-		want.Groups = cluster.Groups
-		want.ClusterID = cluster.ID
-		want.Joined = true
-	case seed != nil: // a standby has its primary's number of groups
-		n.seeded = len(seed.Seed.Files)
-		want.Groups = len(seed.Seed.Files) - 1
-		want.ClusterID = seed.Standby
-		if !n.dir.Fresh() { // a rejoin claims the directory before the snapshot arrives
-			if err := n.dir.SetGroups(want.Groups); err != nil {
-				return err
-			}
-		}
-	case known.Joined, known.JoinedBefore: // the cluster's number of groups overrides the setting
-		want.Groups = known.Groups
-	}
-	n.founding = n.dir.Fresh() && !n.founded && !want.Joined && seed == nil && !n.cfg.Standby
-	if err := n.requireRole(); err != nil {
-		return err
-	}
-	want.Provisional = n.founding && n.plan != nil && (n.plan.Size > 1 || n.found.Unlisted)
-	n.filling.Joined = n.dir.Fresh() && want.Joined
-	want.Balance = balanceNewClusters && !want.Joined
-	return n.dir.Claim(want)
 }
 
 // connect registers the callbacks by which the node's components call those that were created after

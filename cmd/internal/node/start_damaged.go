@@ -12,6 +12,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/salvage"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/scrub"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
 	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
@@ -40,7 +41,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	for {
 		var n *Node
 		var err error
-		if d.o.role, err = findRole(ctx, d.o); err == nil {
+		if d.o.sites, err = askSites(ctx, d.o); err == nil {
 			n, err = startOnce(ctx, d.o)
 		}
 		if errors.Is(err, rejoin.ErrRedirected) || (errors.Is(err, errRoleLost) && task.Sleep(ctx, surveyPause)) {
@@ -101,7 +102,8 @@ func (d *damagedStart) await(ctx context.Context, cause error) (err error) {
 		return err
 	}
 	n := newNode(d.o, dir)
-	if err := n.take(ctx, []step{n.adoptPlan, n.takePeerSecret}); err != nil {
+	n.plan = startup.Decide(n.cfg.Start(), identityOf(dir), startup.Answers{}) // for the address of the peer port
+	if err := n.take(ctx, []step{n.takePeerSecret}); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, n.close(ctx)) }()

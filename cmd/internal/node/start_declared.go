@@ -7,10 +7,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"path/filepath"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/cluster/discovery"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/declared"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
@@ -46,11 +45,28 @@ type declaredStart struct {
 	logged time.Time
 }
 
-// findRole returns once the node can start. Its role is that of an empty node, or else zero.
-func findRole(ctx context.Context, o Options) (role declared.Role, err error) {
+// askSites returns once the node can start. Only an empty node gets a verdict.
+func askSites(ctx context.Context, o Options) (a startup.Answers, err error) {
 	if o.Config.Sites == "" {
-		return role, nil
+		return a, nil
 	}
+	role, err := findRole(ctx, o)
+	switch role.Action {
+	case declared.Join:
+		a.Verdict = startup.SiteExists
+		for _, address := range role.Addresses {
+			a.Site = append(a.Site, "https://"+address)
+		}
+	case declared.Follow:
+		a.Verdict = startup.OtherSiteServes
+	case declared.Found:
+		a.Verdict = startup.AllEmpty
+	}
+	return a, err
+}
+
+// findRole returns the role of an empty node, or else zero.
+func findRole(ctx context.Context, o Options) (role declared.Role, err error) {
 	host, closeDialer := dialer.On(o.host())
 	defer closeDialer()
 	d := &declaredStart{o: o, host: host, admin: &waitingPort{o: &o}}
@@ -166,7 +182,7 @@ func (d *declaredStart) attempt(ctx context.Context) (role declared.Role, err er
 	case declared.Recover:
 		return declared.Role{}, d.recover(ctx)
 	case declared.Leave:
-		return role, cmp.Or[error](d.inDirectory(d.setAside), stepFailure{})
+		return role, cmp.Or[error](d.inDirectory(d.leave), stepFailure{})
 	}
 	if err := d.inDirectory(d.discardAttempt); err != nil || role.Action == declared.Join {
 		return role, err
@@ -252,16 +268,12 @@ func (d *declaredStart) isCalled(ctx context.Context) (called bool) {
 	d.explain("it checks whether nodes that the settings do not list have a cluster")
 	_ = d.inDirectory(func(dir *datadir.Dir) error { // the start reports any fault
 		n := &Node{o: d.o, cfg: d.o.Config, dir: dir, log: d.o.Logger}
-		if err := n.takePeerSecret(); err != nil || !n.mayHaveGrown() {
+		n.plan = startup.Alone(n.cfg.NodeID, n.cfg.Peer, n.cfg.Groups)
+		if err := n.takePeerSecret(); err != nil || !n.plan.MayHaveGrown {
 			return err
 		}
-		port, err := peerPort(n)
-		if err != nil {
-			return err
-		}
-		ask := func(context.Context) (bool, error) { return false, nil }
-		place, err := discovery.Lookout{Transport: port, Ask: ask, Waiting: func(string) {}}.Search(ctx)
-		called = place.ID != 0
+		err := n.askCallers(ctx, func(string) {})
+		called = n.answers.Called.ID != 0
 		return err
 	})
 	return called
@@ -312,19 +324,13 @@ func (d *declaredStart) recover(ctx context.Context) error {
 	return nil
 }
 
-// setAside empties the node, and keeps its data in a subdirectory.
-func (d *declaredStart) setAside(dir *datadir.Dir) error {
-	aside := filepath.Join(datadir.LeftDir, dir.Identity().ClusterID)
-	err := dir.PrepareToWrite()
-	if err == nil {
-		err = rejoin.ForgetPlan(dir)
+// leave empties a node whose site has a recovered cluster.
+func (d *declaredStart) leave(dir *datadir.Dir) error {
+	if err := dir.PrepareToWrite(); err != nil {
+		return err
 	}
-	if err == nil {
-		err = dir.SetAside(aside, clusterFiles)
+	if err := rejoin.ForgetPlan(dir); err != nil {
+		return err
 	}
-	if err == nil {
-		d.o.Logger.Warn("this node joins the recovered cluster: its former data is moved aside, and can be deleted", "path",
-			dir.Path(aside))
-	}
-	return err
+	return setAside(dir, d.o.Logger)
 }

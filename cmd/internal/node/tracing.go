@@ -15,7 +15,7 @@ import (
 func (n *Node) openTracing() (err error) {
 	n.tracer, err = tracing.New(tracing.Options{
 		Endpoint: n.cfg.OTLPEndpoint, Trace: n.cfg.Trace, PerSecondMax: n.cfg.TracesPerSecondMax,
-		Node: n.cfg.NodeID, Name: n.Name(), Version: n.o.Version, Logger: n.log, Step: n.metrics.Step,
+		Node: n.plan.Node, Name: n.Name(), Version: n.o.Version, Logger: n.log, Step: n.metrics.Step,
 	})
 	n.onClose(n.closeTracing)
 	n.metrics.WatchSpans(func() telemetry.Spans { return telemetry.Spans(n.tracer.Counts()) })

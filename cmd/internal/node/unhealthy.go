@@ -95,7 +95,7 @@ func (n *Node) servesInPart(since *time.Time) bool {
 // cluster.
 func (n *Node) excluded() error {
 	for _, f := range n.groups.Node().Faults() {
-		if f.Node == n.cfg.NodeID {
+		if f.Node == n.plan.Node {
 			return f
 		}
 	}

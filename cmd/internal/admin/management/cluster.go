@@ -16,7 +16,7 @@ func (c *Cluster) Cluster() api.Cluster {
 	service := c.Health.Service()
 	about := api.Cluster{
 		ID:      c.o.Node.ClusterID(),
-		Node:    c.cfg.NodeID,
+		Node:    c.groups.Self(),
 		Groups:  len(c.groups.Data()),
 		Ready:   service.Ready,
 		Version: c.o.Version,
@@ -76,7 +76,7 @@ func (c *Cluster) memberAlarms() map[uint64]alarm.Alarms {
 			}
 		})
 	}
-	alarms[c.cfg.NodeID] = c.o.Alarms.Own()
+	alarms[c.groups.Self()] = c.o.Alarms.Own()
 	return alarms
 }
 

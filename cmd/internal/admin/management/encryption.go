@@ -38,9 +38,9 @@ func (c *Cluster) BeginRewrite(ctx context.Context, by string) api.Encryption {
 // askEncryption calls m on every member. Members that do not respond are listed as unknown, so that
 // an operator does not discard a key that they still need.
 func (c *Cluster) askEncryption(ctx context.Context, m peer.Method[peer.None, api.NodeEncryption]) (all api.Encryption) {
-	ids := slices.Compact(slices.Sorted(slices.Values(append(c.groups.Members(), c.cfg.NodeID))))
+	ids := slices.Compact(slices.Sorted(slices.Values(append(c.groups.Members(), c.groups.Self()))))
 	running := c.groups.Running()
-	asked := slices.DeleteFunc(slices.Clone(ids), func(id uint64) bool { return id != c.cfg.NodeID && !slices.Contains(running, id) })
+	asked := slices.DeleteFunc(slices.Clone(ids), func(id uint64) bool { return id != c.groups.Self() && !slices.Contains(running, id) })
 	responses, failed := m.CallAll(ctx, c.groups.Peers(), asked, peer.None{})
 	for _, id := range ids {
 		n, answered := responses[id]

@@ -51,7 +51,7 @@ func (a *assessment) get() (health.Verdict, time.Time) {
 func (h *Health) Status(ctx context.Context) api.Status {
 	h.contacts.askMembers(ctx)
 	status := h.Assess()
-	summaries := map[uint64]map[string]string{h.o.Config.NodeID: h.o.Settings.Summary()}
+	summaries := map[uint64]map[string]string{h.o.Groups.Self(): h.o.Settings.Summary()}
 	for _, n := range status.Nodes {
 		m := health.Member{ID: n.ID}
 		h.contacts.fill(&m)

@@ -54,7 +54,7 @@ func (h *Health) facts() *health.Facts {
 		PlainPorts:   plainClientPorts(h.o.Node.Listeners()),
 		Memory:       health.Resource{Alarm: alarms.Memory, Bytes: process.ResidentBytes, Limit: int64(alarms.MemoryLimitBytes)},
 		Disk:         health.Resource{Alarm: alarms.Disk, Bytes: process.DiskFreeBytes, Limit: int64(alarms.DiskLimitBytes)},
-		Certificates: certificates(&h.o.Config), Guest: h.hasGuest(), Accepted: h.acceptedWarnings(),
+		Certificates: certificates(&h.o.Config, api.NodeName(h.o.Groups.Self())), Guest: h.hasGuest(), Accepted: h.acceptedWarnings(),
 		Bridges: h.o.Bridges.Status(), LostMessages: h.lost(), BackupAgeMax: h.o.Settings.Now().BackupAgeLimit(),
 		Work: map[uint64]core.Work{}, Limits: h.o.Limits.Reached(), Panics: panics.Recorded(h.o.Logger),
 		FailingTasks: h.o.Tasks.Failing(),
@@ -167,7 +167,7 @@ func (h *Health) clusterFacts() health.Cluster {
 // of the Raft groups. Every other member asks for it each second.
 func (h *Health) memberFacts() health.Cluster {
 	system := h.o.Groups.Status(groups.System)
-	f := health.Cluster{Self: h.o.Config.NodeID, Version: h.o.Version, Standby: system.Standby, Encrypted: h.o.Encryption.Encrypts()}
+	f := health.Cluster{Self: h.o.Groups.Self(), Version: h.o.Version, Standby: system.Standby, Encrypted: h.o.Encryption.Encrypts()}
 	if err := h.o.Node.Ready(); err != nil {
 		f.NotReady = err.Error()
 	}
@@ -206,8 +206,7 @@ func (h *Health) clocks() health.Clocks {
 }
 
 func (h *Health) peerPort() health.PeerPort {
-	members, _ := h.o.Config.Members() // the settings were validated
-	port := health.PeerPort{Listen: h.o.Config.Peer, Advertised: members[h.o.Config.NodeID], TLS: h.o.PeerTLS}
+	port := health.PeerPort{Listen: h.o.Peer, Advertised: h.o.Advertised, TLS: h.o.PeerTLS}
 	port.WeakSecret = h.o.WeakSecret
 	for _, l := range h.o.Node.Listeners() {
 		if l.Protocol == ProtocolClustering {

@@ -82,7 +82,7 @@ func (c *Cluster) sampleCluster(ctx context.Context, now time.Time) {
 var groupHistory = groups.NewServedQuery[struct{}, rates.GroupReading]("group-history")
 
 func (c *Cluster) readGroupHistory(r *groups.Replica, _ struct{}) (rates.GroupReading, error) {
-	source := rates.CounterSource{Node: c.cfg.NodeID, Started: c.started.UnixNano()}
+	source := rates.CounterSource{Node: c.groups.Self(), Started: c.started.UnixNano()}
 	x := rates.GroupReading{Source: source, ByVhost: map[string]rates.ClusterCounters{}}
 	if !c.groups.TryView(r.ID, func(m *core.Machine) {
 		for _, v := range m.Vhosts() {

@@ -160,7 +160,7 @@ func (c *Cluster) replicaNames() func(group uint64) (members, online []string) {
 			}
 			name := api.NodeName(m.ID)
 			members = append(members, name)
-			if m.Running || m.ID == c.cfg.NodeID {
+			if m.Running || m.ID == c.groups.Self() {
 				online = append(online, name)
 			}
 		}

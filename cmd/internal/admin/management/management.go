@@ -74,6 +74,8 @@ type Rejoin interface {
 // Options are the parts of the node that the admin API reads and changes.
 type Options struct {
 	Config     config.Config // as at the start
+	Peer       string        // the address at which the peer port listens
+	Advertised string        // the address at which the other nodes reach it
 	PeerTLS    bool          // the peer port refuses plain connections
 	WeakSecret bool          // only a secret that can be guessed protects the peer port
 	Settings   *reconfigure.Service
@@ -181,7 +183,7 @@ func (c *Cluster) Tasks() []task.Task {
 }
 
 // Name returns this node's name in listings.
-func (c *Cluster) Name() string { return api.NodeName(c.cfg.NodeID) }
+func (c *Cluster) Name() string { return api.NodeName(c.groups.Self()) }
 
 // Listeners returns the node's open ports.
 func (c *Cluster) Listeners() []api.Listener { return c.o.Node.Listeners() }

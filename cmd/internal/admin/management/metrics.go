@@ -37,7 +37,7 @@ func (c *Cluster) Sources() telemetry.Sources {
 // work of no client (node 0). So sums over all nodes count everything once.
 func (c *Cluster) reportsOn(s *replication.Status) func(node uint64) bool {
 	return func(node uint64) bool {
-		return !s.Remote && (node == c.cfg.NodeID || (s.Leader == c.cfg.NodeID && !hasReplica(s, node)))
+		return !s.Remote && (node == c.groups.Self() || (s.Leader == c.groups.Self() && !hasReplica(s, node)))
 	}
 }
 
@@ -53,7 +53,7 @@ func (c *Cluster) messages() telemetry.Messages {
 		read := c.groups.TryView(s.Group, func(m *core.Machine) {
 			for _, v := range m.Vhosts() {
 				traffic, letters := m.Traffic(v.Name)
-				c.tally.vhost(seen, source{group: s.Group, vhost: v.ID}, s.Leader == c.cfg.NodeID, c.reportsOn(&s), traffic, letters)
+				c.tally.vhost(seen, source{group: s.Group, vhost: v.ID}, s.Leader == c.groups.Self(), c.reportsOn(&s), traffic, letters)
 			}
 		})
 		for at, last := range c.tally.seen {
@@ -95,7 +95,7 @@ func (c *Cluster) totals() telemetry.Totals {
 func (c *Cluster) leading() (t telemetry.Totals) {
 	t.Retained = map[string]telemetry.Retained{}
 	for _, s := range c.groups.Statuses() {
-		if s.Leader != c.cfg.NodeID {
+		if s.Leader != c.groups.Self() {
 			continue
 		}
 		c.groups.TryView(s.Group, func(m *core.Machine) {
@@ -147,7 +147,7 @@ func (c *Cluster) groupMetrics() []telemetry.Group {
 	for i, s := range all {
 		rows[i] = telemetry.Group{
 			Group: s.Group, Leader: s.Leader, Term: s.Term, Commit: s.Commit, Applied: s.Applied, First: s.FirstIndex, Last: s.LastIndex,
-			Leads: s.Leader == c.cfg.NodeID, Stopped: s.Error != "", CommitLatency: s.CommitLatency,
+			Leads: s.Leader == c.groups.Self(), Stopped: s.Error != "", CommitLatency: s.CommitLatency,
 		}
 	}
 	return rows
@@ -225,7 +225,7 @@ func (c *Cluster) stuck(vhost string) bool {
 
 // PlacementMetrics returns the metrics about this node's roles in the data groups.
 func (c *Cluster) PlacementMetrics() telemetry.Placement {
-	self := c.cfg.NodeID
+	self := c.groups.Self()
 	p := telemetry.Placement{Zone: c.cfg.Zone, Role: c.cfg.Role, ApplyTime: map[uint64]time.Duration{}}
 	_, _, p.Draining = c.o.Mover.Member(self)
 	for _, r := range c.groups.Locals() {

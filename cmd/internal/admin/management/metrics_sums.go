@@ -13,7 +13,7 @@ import (
 func (c *Cluster) eachLedQueue(visit func(*core.QueueInfo)) {
 	p := newPace()
 	for _, s := range c.groups.Statuses()[1:] {
-		if s.Leader == c.cfg.NodeID {
+		if s.Leader == c.groups.Self() {
 			eachLocal(c, p, s.Group, (*core.Machine).Queues, visit)
 		}
 	}

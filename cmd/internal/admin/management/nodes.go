@@ -149,9 +149,9 @@ const ProtocolPrometheusTLS = "https/prometheus"
 
 // Certificates returns the certificates that the node presents to clients, other nodes, the other
 // site, the witness and login services. One that cannot be read counts as expired.
-func (c *Cluster) Certificates() []api.Expiring { return certificates(&c.cfg) }
+func (c *Cluster) Certificates() []api.Expiring { return certificates(&c.cfg, c.Name()) }
 
-func certificates(cfg *config.Config) []api.Expiring {
+func certificates(cfg *config.Config, node string) []api.Expiring {
 	rows := []api.Expiring{}
 	for _, x := range []struct{ listener, file string }{
 		{firstSecured(cfg, false), cfg.TLSCert}, {firstSecured(cfg, true), cfg.WebTLSCert},
@@ -162,7 +162,7 @@ func certificates(cfg *config.Config) []api.Expiring {
 		if x.file == "" {
 			continue
 		}
-		row := api.Expiring{Node: api.NodeName(cfg.NodeID), Listener: x.listener, File: x.file}
+		row := api.Expiring{Node: node, Listener: x.listener, File: x.file}
 		if leaf, err := certs.Leaf(x.file); err != nil {
 			row.Error = err.Error()
 		} else {

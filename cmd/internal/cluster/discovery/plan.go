@@ -1,7 +1,6 @@
 package discovery
 
 import (
-	"fmt"
 	"net"
 	"slices"
 	"strconv"
@@ -56,16 +55,16 @@ func (p *Plan) NameOf(address string) string {
 	return prefix + "@" + host
 }
 
-// Fixed returns the nodes in the form of the setting "cluster", and this node's id in it. The ids
-// follow the alphabetical order of the hosts. ok is false unless the plan names all nodes.
-func (p *Plan) Fixed() (cluster string, id uint64, ok bool) {
+// Fixed returns the nodes' addresses by id, and this node's id. The ids follow the alphabetical order of
+// the hosts. ok is false unless the plan names all nodes.
+func (p *Plan) Fixed() (members map[uint64]string, id uint64, ok bool) {
 	names := slices.Concat([]string{p.Name}, p.Nodes)
 	slices.SortFunc(names, func(a, b string) int { return strings.Compare(Host(a), Host(b)) })
-	var members []string
+	members = map[uint64]string{}
 	for i, name := range names {
-		members = append(members, fmt.Sprintf("%d=%s", i+1, p.AddressOf(name)))
+		members[uint64(i+1)] = p.AddressOf(name)
 	}
-	return strings.Join(members, ","), uint64(slices.Index(names, p.Name) + 1), len(names) == p.Size
+	return members, uint64(slices.Index(names, p.Name) + 1), len(names) == p.Size
 }
 
 // String describes the plan, without secrets.

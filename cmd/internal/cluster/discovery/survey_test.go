@@ -2,6 +2,7 @@ package discovery
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"strings"
 	"testing"
@@ -74,8 +75,8 @@ func TestWithoutASizeANodeFoundsOnlyIfItIsListedAndAllOthersAreEmpty(t *testing.
 
 func TestAStandbyGetsTheIdsOfTheAlphabeticalOrder(t *testing.T) {
 	plan, _ := surveyOf("e*e", 0)
-	if cluster, id, ok := plan.Fixed(); cluster != "1=a:1,2=b:1,3=c:1" || id != 2 || !ok {
-		t.Errorf("got %q, node %d, %v", cluster, id, ok)
+	if members, id, ok := plan.Fixed(); fmt.Sprint(members) != "map[1:a:1 2:b:1 3:c:1]" || id != 2 || !ok {
+		t.Errorf("got %v, node %d, %v", members, id, ok)
 	}
 	if name := plan.NameOf("d:1"); !strings.HasSuffix(name, "@d") {
 		t.Errorf("a node that is not listed is named %q", name)

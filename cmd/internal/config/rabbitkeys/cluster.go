@@ -2,6 +2,8 @@ package rabbitkeys
 
 import (
 	"cmp"
+	"fmt"
+	"maps"
 	"net"
 	"regexp"
 	"slices"
@@ -157,8 +159,12 @@ func (t *translator) listedNodes(p *discovery.Plan) entry {
 	}
 	if t.Data == "" && len(names) > 1 { // "migrate check" prints settings that work without RabbitMQ's configuration
 		listed := discovery.Plan{Name: names[0], Address: address(discovery.Host(names[0]), p.Port), Port: p.Port, Nodes: names[1:]}
-		members, _, _ := listed.Fixed()
-		t.set("cluster", members, origin)
+		addresses, _, _ := listed.Fixed()
+		var members []string
+		for _, id := range slices.Sorted(maps.Keys(addresses)) {
+			members = append(members, fmt.Sprintf("%d=%s", id, addresses[id]))
+		}
+		t.set("cluster", strings.Join(members, ","), origin)
 	}
 	if self := slices.IndexFunc(names, t.isThisNode); self >= 0 {
 		p.Name = names[self]

@@ -73,6 +73,7 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *Service) state() State {
 	x := Identity(s.o.Config, s.o.Node.ClientAddress())
 	system := s.o.Groups.Status(groups.System)
+	x.Node = s.o.Groups.Self() // a successor has another id than its settings
 	x.HasData = true
 	x.Cluster = s.o.Node.ClusterID()
 	x.Leader = system.Leader != 0

@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/internal/platform"
@@ -29,38 +30,34 @@ const (
 	waitLogged  = 15 * time.Second // the time between log lines with the same reason
 )
 
-// Accept prepares the start of a node. With --pair-file and an empty data directory it redeems the
-// invitation, and waits while the primary is unreachable; waiting is called with the reason. It
-// then adapts the port's settings: the member with the lowest id starts alone from an initial
-// snapshot, and the others wait to be added, for which Accept returns their cluster.
-func Accept(ctx context.Context, port *Port, log *slog.Logger, waiting func(reason string)) (join *api.Cluster, err error) {
-	k, cfg := port.keys, port.cfg
-	// No invitation is needed after a rejoin, which sets --link-source, or by a joining node, whose
-	// cluster reports its key to the other site.
-	if cfg.PairFile == "" || cfg.LinkSource != "" || (cfg.Join != "" && k.dir.Fresh()) {
-		return nil, nil
-	}
-	v, err := readInvitation(port.host, cfg.PairFile)
-	known := k.Paired() && (err != nil || v.id() == k.Pair().Other.Invitation)
+// Accept redeems the invitation in --pair-file for an empty node, and returns the standby's cluster. It waits while the
+// primary is unreachable, and calls waiting with the reason. The member with the lowest id is to add the others.
+func Accept(ctx context.Context, port *Port, plan *startup.Plan, log *slog.Logger, waiting func(reason string)) (api.Cluster, error) {
+	k, file := port.keys, port.cfg.PairFile
+	v, err := readInvitation(port.host, file)
 	switch {
-	case !k.dir.Fresh():
-		return nil, restart(k, cfg, log, known)
-	case known && k.StandbyID() != "": // a start was interrupted after the redemption
+	case k.hasRedeemed(v, err) && k.StandbyID() != "": // a start was interrupted after the redemption
 	case err != nil:
-		return nil, err
+		return api.Cluster{}, err
 	default:
-		if err := redeemAt(ctx, port, v, log, waiting); err != nil {
-			return nil, fmt.Errorf("--pair-file %s: %w", cfg.PairFile, err)
+		if err := redeemAt(ctx, port, v, plan.Node, plan.Members, log, waiting); err != nil {
+			return api.Cluster{}, fmt.Errorf("--pair-file %s: %w", file, err)
 		}
 		log.Info("paired with the primary", "primary", v.Cluster, "addresses", strings.Join(k.Sources(), ","))
 	}
-	if members, _ := cfg.Members(); slices.Min(slices.Collect(maps.Keys(members))) == cfg.NodeID {
-		cfg.Cluster = alone(cfg)
-		cfg.LinkSeed = cfg.NodeID
-		return nil, nil
+	return api.Cluster{ID: k.StandbyID(), Groups: k.now.Load().Groups}, nil
+}
+
+// hasRedeemed reports whether the keys come from an invitation. Its file may be gone by now, which unreadable then says.
+func (k *Keyring) hasRedeemed(v invitation, unreadable error) bool {
+	return k.Paired() && (unreadable != nil || v.id() == k.Pair().Other.Invitation)
+}
+
+// WarnOfUnusedInvitation logs if a node with data has a new invitation in --pair-file.
+func (p *Port) WarnOfUnusedInvitation(log *slog.Logger) {
+	if !p.keys.hasRedeemed(readInvitation(p.host, p.cfg.PairFile)) {
+		log.Warn("--pair-file is ignored because the node has data; to pair anew, empty the data directories of all nodes of this site")
 	}
-	cfg.Cluster = ""
-	return &api.Cluster{ID: k.StandbyID(), Groups: k.now.Load().Groups}, nil
 }
 
 // AcceptAlone redeems an invitation for a new standby whose only first member is this node. The node must be empty.
@@ -73,43 +70,18 @@ func AcceptAlone(ctx context.Context, host platform.Host, dir *datadir.Dir, cfg 
 	if err != nil {
 		return err
 	}
-	cfg.Cluster = alone(&cfg)
 	port := NewPort(host, k, &cfg)
 	defer port.Close()
 	ctx, cancel := context.WithTimeout(ctx, 4*callTimeout) // the primary may have changed since
 	defer cancel()
-	return redeemAt(ctx, port, v, log, func(string) {})
-}
-
-// alone returns the value of --cluster reduced to this node.
-func alone(cfg *config.Config) string {
-	members, _ := cfg.Members() // the settings were validated
-	if cfg.Cluster == "" || members[cfg.NodeID] == "" {
-		return ""
-	}
-	return fmt.Sprintf("%d=%s", cfg.NodeID, members[cfg.NodeID])
-}
-
-// restart handles --pair-file for a node with data. The file may be used up or gone by now.
-func restart(k *Keyring, cfg *config.Config, log *slog.Logger, known bool) error {
-	switch joined := k.dir.Identity().Joined; {
-	case joined:
-		cfg.Cluster = ""
-	case k.Paired():
-		cfg.Cluster = alone(cfg)
-	default:
-		return fmt.Errorf("--pair-file: %s has the data of a cluster that is not paired, and a standby must start empty: "+
-			"remove --pair-file, or use an empty --data directory", k.dir.Path())
-	}
-	if !known {
-		log.Warn("--pair-file is ignored because the node has data; to pair anew, empty the data directories of all nodes of this site")
-	}
-	return nil
+	return redeemAt(ctx, port, v, cfg.NodeID, map[uint64]string{cfg.NodeID: cfg.Peer}, log, func(string) {})
 }
 
 // redeemAt presents the invitation to the primary's nodes until one accepts or refuses it.
-func redeemAt(ctx context.Context, port *Port, v invitation, log *slog.Logger, waiting func(string)) error {
-	k, cfg := port.keys, port.cfg
+func redeemAt(
+	ctx context.Context, port *Port, v invitation, node uint64, members map[uint64]string, log *slog.Logger, waiting func(string),
+) error {
+	k := port.keys
 	address, err := port.open()
 	if err != nil {
 		return err
@@ -124,10 +96,9 @@ func redeemAt(ctx context.Context, port *Port, v invitation, log *slog.Logger, w
 	if err != nil {
 		return err
 	}
-	members, _ := cfg.Members()
 	q := redemption{
 		Secret:  v.Secret,
-		Node:    cfg.NodeID,
+		Node:    node,
 		Address: address,
 		Members: slices.Sorted(maps.Keys(members)),
 		Cluster: k.StandbyID(),

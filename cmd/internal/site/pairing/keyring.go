@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
@@ -149,10 +149,9 @@ func (k *Keyring) Sources() []string { return addresses(k.Pair().Other.Nodes) }
 
 // Applies reports whether connections to the other cluster use the pinned keys. They do not if the
 // settings have a token or a CA for a --link-source that is not the paired site.
-func (k *Keyring) Applies(cfg *config.Config) bool {
+func (k *Keyring) Applies(p startup.Primary) bool {
 	other := func(a string) bool { return slices.Contains(k.Sources(), a) }
-	return k.Paired() && (cfg.LinkSource == "" || (cfg.LinkTokenFile == "" && cfg.LinkTLSCA == "") ||
-		slices.ContainsFunc(cfg.LinkSources(), other))
+	return k.Paired() && (len(p.Addresses) == 0 || (p.TokenFile == "" && p.TLS.CA == "") || slices.ContainsFunc(p.Addresses, other))
 }
 
 // StandbyID returns the id that was chosen for this cluster when it accepted an invitation. It is

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/internal/platform"
 )
@@ -26,6 +27,8 @@ type Port struct {
 	host   platform.Host
 	keys   *Keyring
 	cfg    *config.Config
+	peer   string       // the address at which the peer port listens
+	member string       // the address at which the other nodes reach it
 	shared *net.TCPAddr // the address of the configured listener; nil if there is none
 
 	mu      sync.Mutex
@@ -35,8 +38,12 @@ type Port struct {
 
 // NewPort returns a Port that does not listen yet.
 func NewPort(host platform.Host, keys *Keyring, cfg *config.Config) *Port {
-	return &Port{host: host, keys: keys, cfg: cfg}
+	members, _ := cfg.Members() // the settings were validated
+	return &Port{host: host, keys: keys, cfg: cfg, peer: cfg.Peer, member: members[cfg.NodeID]}
 }
+
+// Follow makes a closed port derive its addresses from the node's plan instead of its settings.
+func (p *Port) Follow(plan *startup.Plan) { p.peer, p.member = plan.Peer, plan.Address() }
 
 // Share makes the listener that the settings have opened accept pinned keys too.
 func (p *Port) Share(l net.Listener) net.Listener {
@@ -76,7 +83,7 @@ func (p *Port) open() (address string, err error) {
 	named := p.advertisedHost(host)
 	if named == "" && p.cfg.LinkAdvertise == "" {
 		return "", fmt.Errorf("--peer %s names no host at which the other site can reach this node: set --link-advertise HOST:PORT",
-			p.cfg.Peer)
+			p.peer)
 	}
 	if !p.covers(host) {
 		if p.own, err = p.host.ListenAs(net.JoinHostPort(host, port)); err != nil {
@@ -97,7 +104,7 @@ func (p *Port) Listen() (net.Listener, error) {
 // listenAddress returns the address in --link. It defaults to the host of --peer, and that flag's
 // port plus 100.
 func (p *Port) listenAddress() (host, port string) {
-	peerHost, peerPort, _ := net.SplitHostPort(p.cfg.Peer)
+	peerHost, peerPort, _ := net.SplitHostPort(p.peer)
 	host, port, _ = net.SplitHostPort(p.cfg.Link)
 	if host == "" && (p.cfg.Link == "" || p.shared != nil) {
 		host = peerHost
@@ -123,9 +130,8 @@ func (p *Port) covers(host string) bool {
 // advertisedHost returns the first host that is not a wildcard, or "".
 func (p *Port) advertisedHost(listening string) string {
 	link, _, _ := net.SplitHostPort(p.cfg.Link)
-	members, _ := p.cfg.Members() // the settings were validated
-	member, _, _ := net.SplitHostPort(members[p.cfg.NodeID])
-	peer, _, _ := net.SplitHostPort(p.cfg.Peer)
+	member, _, _ := net.SplitHostPort(p.member)
+	peer, _, _ := net.SplitHostPort(p.peer)
 	for _, host := range []string{link, listening, member, peer} {
 		if host != "" && !net.ParseIP(host).IsUnspecified() {
 			return host

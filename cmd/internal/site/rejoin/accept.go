@@ -173,7 +173,7 @@ func (s *Service) accept(o offer) error {
 		r.FormerGroups = s.joined.FormerGroups
 		r.Quorums = s.joined.Quorums
 	}
-	r.Configured = slices.Equal(o.Sources, s.o.Config.LinkSources()) && (s.joined == nil || s.joined.Configured)
+	r.Configured = slices.Equal(o.Sources, s.o.Primary.Addresses) && (s.joined == nil || s.joined.Configured)
 	if err := r.check(); err != nil {
 		return err
 	}
@@ -225,7 +225,7 @@ func (s *Service) reach(ctx context.Context, o *offer) ([]string, error) {
 		}
 		cause = cmp.Or(append(errs, cause)...)
 	}
-	if s.o.Keys.Applies(&s.o.Config) {
+	if s.o.Keys.Applies(s.o.Primary) {
 		return nil, fmt.Errorf("cannot replicate from the new primary: %w. It must reach that site's link port, "+
 			"whose address --link-advertise sets there", cause)
 	}

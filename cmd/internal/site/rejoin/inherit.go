@@ -12,7 +12,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
-	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/roster"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -51,14 +51,13 @@ func readInherited(dir *datadir.Dir) (savedAddresses, error) {
 	return x, nil
 }
 
-// applyInherited adds those addresses to settings that name no primary.
-func applyInherited(dir *datadir.Dir, cfg *config.Config) error {
+// inheritance returns those addresses for the node's start.
+func inheritance(dir *datadir.Dir) (startup.Rejoin, error) {
 	x, err := readInherited(dir)
-	if x.Addresses != "" && (cfg.LinkSource == "" || x.Overrides) {
-		cfg.LinkSource = x.Addresses
-		cfg.LinkTokenFile = tokenFile(cfg)
+	if x.Addresses == "" {
+		return startup.Rejoin{}, err
 	}
-	return err
+	return startup.Rejoin{Sources: strings.Split(x.Addresses, ","), Overrides: x.Overrides}, nil
 }
 
 // shareAddresses returns the primary's addresses if they come from a rejoin.
@@ -67,14 +66,14 @@ func (s *Service) shareAddresses(peer.None) inherited {
 	if s.o.Keys.Paired() || (s.joined == nil && own.Addresses == "") {
 		return inherited{}
 	}
-	return inherited{Cluster: s.o.Dir.Identity().ClusterID, Addresses: s.o.Config.LinkSource}
+	return inherited{Cluster: s.o.Dir.Identity().ClusterID, Addresses: strings.Join(s.o.Primary.Addresses, ",")}
 }
 
 // inherit restarts a standby's node that has no primary, once it has learnt of one.
 func (s *Service) inherit(ctx context.Context) error {
 	cluster := s.o.Dir.Identity().ClusterID
 	switch {
-	case s.o.Config.LinkSource != "":
+	case len(s.o.Primary.Addresses) > 0:
 		return task.ErrDone
 	case !s.groups.IsStandby() || len(s.groups.Members()) <= 1:
 		return nil

@@ -61,7 +61,7 @@ func (s *Service) fetchLateNodes(ctx context.Context) {
 	}
 	absent, reverted := s.lateNodes()
 	late := slices.Concat(absent, reverted)
-	if s.o.Keys.Applies(&s.o.Config) {
+	if s.o.Keys.Applies(s.o.Primary) {
 		task.Each(s.log, panics.Link, late, func(_ int, id uint64) {
 			if err := s.exchangeKeys(ctx, id); err != nil { // the node is probably down
 				s.log.Debug("cannot exchange keys with a late node", "node", id, "error", err)
@@ -159,7 +159,7 @@ func (s *Service) callOwnSite(ctx context.Context, address string, o offer) (r r
 	ctx, cancel := context.WithTimeout(ctx, lateInterval)
 	defer cancel()
 	caller := s.local
-	if s.o.Keys.Applies(&s.o.Config) {
+	if s.o.Keys.Applies(s.o.Primary) {
 		caller = s.pinned
 	}
 	err = caller.Call(ctx, address, route, o, &r)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
-	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -31,16 +30,6 @@ const (
 	// among the first nodes, which get every group.
 	arrivalTimeout = 10 * time.Second
 )
-
-// PlannedPeers returns the other nodes of the cluster that the node's last rejoin has planned, if it
-// still belongs to that cluster.
-func PlannedPeers(dir *datadir.Dir) []uint64 {
-	r, _ := readRecord(dir) // Prepare has reported an error
-	if r == nil || r.Plan.Standby != dir.Identity().ClusterID {
-		return nil
-	}
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.Plan.Members)), func(id uint64) bool { return id == r.Node })
-}
 
 // missingMembers returns the nodes that are to rejoin and have not run in the new cluster or must
 // still become voters, unless an operator has removed them.

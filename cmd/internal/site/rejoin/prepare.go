@@ -2,7 +2,6 @@ package rejoin
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/activity"
@@ -62,47 +62,35 @@ type preparation struct {
 	waiting func(reason string)
 }
 
-// Prepare carries out the remaining steps of a rejoin that the node has accepted, and adjusts cfg
-// for the new standby cluster. It changes nothing on a node that has never rejoined. If export is
+// Prepare carries out the remaining steps of a rejoin that the node has accepted, and returns its place in
+// the new standby cluster. It changes nothing on a node that has never rejoined. If export is
 // nil, old data is never removed. waiting is called with the reason for any delay.
 func Prepare(
 	ctx context.Context, host platform.Host, dir *datadir.Dir, cfg *config.Config, export Export, log *slog.Logger, waiting func(string),
-) error {
+) (place startup.Rejoin, err error) {
 	r, err := readRecord(dir)
 	if err != nil {
-		return err
+		return place, err
 	}
 	if r == nil {
-		return applyInherited(dir, cfg)
+		return inheritance(dir)
 	}
 	if err := r.finishUndo(dir); err != nil {
-		return err
+		return place, err
 	}
-	id := dir.Identity().ClusterID
 	if r.abandoned(dir) {
-		return r.keepLink(dir, cfg)
+		return r.keepLink(dir)
 	}
-	cfg.NodeID = r.Node
-	cfg.Groups = r.Groups
-	cfg.Cluster = fmt.Sprintf("%d=%s", r.Node, r.Plan.Members[r.Node])
-	cfg.Join = ""
-	cfg.LinkTokenFile = tokenFile(cfg)
-	cfg.LinkSeed = r.Plan.First
-	cfg.Standby = false
-	if !r.Configured || cfg.LinkSource == "" {
-		cfg.LinkSource = strings.Join(r.Sources, ",")
-	}
-	if err := standby.RedirectSeed(dir, r.Primary, r.Plan.Standby); err != nil {
-		return err
-	}
-	if id == r.Plan.Standby {
-		return nil
+	place = startup.Rejoin{Node: r.Node, Address: r.Plan.Members[r.Node], Groups: r.Groups, Sources: r.Sources, Overrides: !r.Configured}
+	place.Peers = slices.DeleteFunc(slices.Sorted(maps.Keys(r.Plan.Members)), func(id uint64) bool { return id == r.Node })
+	if err := standby.RedirectSeed(dir, r.Primary, r.Plan.Standby); err != nil || dir.Identity().ClusterID == r.Plan.Standby {
+		return place, err
 	}
 	p := preparation{r, host, dir, cfg, log, export, waiting}
 	if err := p.run(ctx); err != nil {
-		return fmt.Errorf("cannot rejoin as a standby: %w (the next start continues; the old data is in %s)", err, dir.Path(formerDir))
+		return place, fmt.Errorf("cannot rejoin as a standby: %w (the next start continues; the old data is in %s)", err, dir.Path(formerDir))
 	}
-	return nil
+	return place, nil
 }
 
 // abandoned reports whether an operator has taken the node out of the plan.
@@ -111,17 +99,15 @@ func (r *record) abandoned(dir *datadir.Dir) bool {
 	return !dir.Fresh() && id != r.Plan.Standby && (id != r.Left || r.Undone != "")
 }
 
-// keepLink adjusts cfg for a node that an operator has taken out of the plan, by recover. The node
-// still needs the settings that rejoins have supplied: a standby cannot be promoted without them.
-func (r *record) keepLink(dir *datadir.Dir, cfg *config.Config) error {
-	cfg.Groups = dir.Identity().Groups
+// keepLink is for a node that an operator has taken out of the plan, by recover. The node still
+// needs the addresses that rejoins have supplied: a standby cannot be promoted without them.
+func (r *record) keepLink(dir *datadir.Dir) (startup.Rejoin, error) {
+	kept := startup.Rejoin{Groups: dir.Identity().Groups}
 	keys, err := pairing.Open(dir)
-	if err != nil || keys.Paired() {
-		return err
+	if err == nil && !keys.Paired() {
+		kept.Sources = r.Sources
 	}
-	cfg.LinkTokenFile = tokenFile(cfg)
-	cfg.LinkSource = cmp.Or(cfg.LinkSource, strings.Join(r.Sources, ","))
-	return nil
+	return kept, err
 }
 
 func (p *preparation) run(ctx context.Context) error {
@@ -246,7 +232,7 @@ func (p *preparation) seed(ctx context.Context, former *datadir.Dir) error {
 		return err
 	}
 	o := standby.RewindOptions{
-		Host: p.host, Dir: former, Sources: p.Sources, Token: p.cfg.LinkTokenFile, TLS: tlsFiles(p.cfg), Keys: keys,
+		Host: p.host, Dir: former, Sources: p.Sources, Token: tokenFile(p.cfg), TLS: tlsFiles(p.cfg), Keys: keys,
 		To: p.dir.Path(nextDir), Logger: p.log, Replayed: p.Replayed,
 	}
 	cuts, err := standby.AskCuts(ctx, o, p.Plan.Standby)

@@ -6,11 +6,13 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/uuid"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -47,16 +49,21 @@ func accepted(t *testing.T, path string) (*vfs.MemFS, *record) {
 }
 
 // prepare runs Prepare. The lock files are the only ones on the real disk.
-func prepare(t *testing.T, fs vfs.FS, path string, r *record, export Export) (*datadir.Dir, config.Config, error) {
+func prepare(t *testing.T, fs vfs.FS, path string, r *record, export Export) (*datadir.Dir, startup.Rejoin, error) {
 	check(t, os.MkdirAll(filepath.Join(path, formerDir, r.Former), 0o700))
-	cfg := config.Config{Cluster: "1=a:7400,2=b:7400", Join: "http://a", LinkFenceTokenFile: "fence"}
+	cfg := config.Config{LinkFenceTokenFile: "fence"}
 	dir, err := datadir.Open(fs, path, program)
 	if err != nil {
-		return nil, cfg, err
+		return nil, startup.Rejoin{}, err
 	}
 	defer dir.Close()
-	err = Prepare(t.Context(), platform.Host{}, dir, &cfg, export, slog.New(slog.DiscardHandler), func(string) {})
-	return dir, cfg, err
+	place, err := Prepare(t.Context(), platform.Host{}, dir, &cfg, export, slog.New(slog.DiscardHandler), func(string) {})
+	return dir, place, err
+}
+
+// planAt returns the plan of a node that a rejoin has given a place.
+func planAt(place startup.Rejoin, s startup.Settings) startup.Plan {
+	return startup.Decide(s, startup.Directory{Node: place.Node, Rejoin: place}, startup.Answers{})
 }
 
 func exportStream(former *datadir.Dir, _ map[uint64]uint64, to io.Writer, _ func()) ([]uint64, error) {
@@ -75,7 +82,7 @@ func TestAPowerCutAtAnyStepOfAPreparationLosesNothing(t *testing.T) {
 		if finished = after == mem; finished && failAt < 20 {
 			t.Fatalf("only %d writes were seen", failAt)
 		}
-		dir, cfg, err := prepare(t, after, path, r, exportStream)
+		dir, place, err := prepare(t, after, path, r, exportStream)
 		if err != nil {
 			t.Fatalf("after a power cut at write %d: %v", failAt, err)
 		}
@@ -88,9 +95,10 @@ func TestAPowerCutAtAnyStepOfAPreparationLosesNothing(t *testing.T) {
 				t.Errorf("after a power cut at write %d, %s has %q, want %q", failAt, name, got, want)
 			}
 		}
-		if id := dir.Identity(); id.ClusterID != r.Plan.Standby || !id.Joined || cfg.LinkSource != "primary:7500" ||
-			cfg.LinkTokenFile != "fence" || cfg.Join != "" {
-			t.Fatalf("after a power cut at write %d: %+v, %+v", failAt, id, cfg)
+		id, plan := dir.Identity(), planAt(place, startup.Settings{Join: []string{"http://a"}, FenceTokenFile: "fence"})
+		if id.ClusterID != r.Plan.Standby || !id.Joined || !slices.Equal(plan.Primary.Addresses, []string{"primary:7500"}) ||
+			plan.Primary.TokenFile != "fence" || plan.Join != nil {
+			t.Fatalf("after a power cut at write %d: %+v, %+v", failAt, id, plan)
 		}
 	}
 }
@@ -115,10 +123,12 @@ func TestAConfiguredLinkSourceCanBeChangedAfterARejoin(t *testing.T) {
 		mem, r := accepted(t, path)
 		dir, _, err := prepare(t, mem, path, r, nil)
 		r.Configured = configured
-		cfg := config.Config{LinkSource: "moved:7500"}
-		check(t, errors.Join(err, r.write(dir), Prepare(t.Context(), platform.Host{}, dir, &cfg, nil, slog.New(slog.DiscardHandler), nil)))
-		if cfg.LinkSource != want {
-			t.Errorf("configured %v: link-source is %s", configured, cfg.LinkSource)
+		check(t, errors.Join(err, r.write(dir)))
+		place, err := Prepare(t.Context(), platform.Host{}, dir, new(config.Config), nil, slog.New(slog.DiscardHandler), nil)
+		check(t, err)
+		plan := planAt(place, startup.Settings{Primary: startup.Primary{Addresses: []string{"moved:7500"}}})
+		if !slices.Equal(plan.Primary.Addresses, []string{want}) {
+			t.Errorf("configured %v: the primary is at %s", configured, plan.Primary.Addresses)
 		}
 	}
 }
@@ -129,8 +139,8 @@ func TestAPlanIsIgnoredOnceTheNodeBelongsToAThirdCluster(t *testing.T) {
 	dir, err := datadir.Open(mem, path, program)
 	check(t, err)
 	check(t, errors.Join(dir.ReplaceClusterID("recovered"), dir.Close()))
-	dir, cfg, err := prepare(t, mem, path, r, exportStream)
-	if _, readErr := dir.ReadFile("images/c"); err != nil || readErr != nil || cfg.Join == "" || cfg.LinkSeed != 0 {
-		t.Errorf("%v, %v, %+v", err, readErr, cfg)
+	dir, place, err := prepare(t, mem, path, r, exportStream)
+	if _, readErr := dir.ReadFile("images/c"); err != nil || readErr != nil || place.Node != 0 {
+		t.Errorf("%v, %v, %+v", err, readErr, place)
 	}
 }

@@ -66,6 +66,22 @@ func (s *Service) askSites(ctx context.Context, addresses []string) []siteReport
 	return reports
 }
 
+// FindHolder asks the nodes of another site, for a node that has not started. It returns the address of one that has a
+// deployment's data, or "". A standby that has never had a primary has none.
+func FindHolder(ctx context.Context, o Options) (address string, err error) {
+	s, err := newCaller(o)
+	if err != nil {
+		return "", err
+	}
+	defer s.closeCallers()
+	for i, r := range s.askSites(ctx, o.Primary.Addresses) {
+		if r.Serves || r.Former != "" || r.List.Primary != "" {
+			return o.Primary.Addresses[i], nil
+		}
+	}
+	return "", ctx.Err()
+}
+
 // aim makes an offer name the primary that findPrimary has found.
 func (o *offer) aim(found *siteReport, sources []string) {
 	o.Unasked = true

@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
@@ -37,6 +38,7 @@ const (
 // Options connect a Service to its node.
 type Options struct {
 	Config  config.Config
+	Primary startup.Primary // from the node's plan
 	Host    platform.Host
 	Dir     *datadir.Dir
 	Groups  *groups.Set
@@ -176,7 +178,7 @@ func (s *Service) post(ctx context.Context, address, path string, request, respo
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	caller := s.caller
-	if s.o.Keys.Applies(&config.Config{LinkSource: address, LinkTokenFile: tokenFile(&s.o.Config), LinkTLSCA: s.o.Config.LinkTLSCA}) {
+	if s.o.Keys.Applies(startup.Primary{Addresses: []string{address}, TokenFile: tokenFile(&s.o.Config), TLS: tlsFiles(&s.o.Config)}) {
 		caller = s.pinned
 	}
 	return caller.Call(ctx, address, path, request, response)
@@ -184,10 +186,10 @@ func (s *Service) post(ctx context.Context, address, path string, request, respo
 
 // otherSite returns the link addresses of the other cluster, as far as this node knows them.
 func (s *Service) otherSite() []string {
-	if s.o.Keys.Applies(&s.o.Config) {
+	if s.o.Keys.Applies(s.o.Primary) {
 		return s.o.Keys.Sources()
 	}
-	return s.o.Config.LinkSources()
+	return s.o.Primary.Addresses
 }
 
 // linkAddressMethod asks a member for its link address.

@@ -142,7 +142,7 @@ func (s *Service) ownSite(links []string) roster.Site {
 	site := roster.Site{Cluster: s.o.Dir.Identity().ClusterID, Name: s.o.Name(), Links: links, Formers: s.joined.formers()}
 	if s.groups.IsStandby() {
 		site.Source = s.groups.Link(groups.System).Source
-		site.Paired = s.o.Keys.Applies(&s.o.Config)
+		site.Paired = s.o.Keys.Applies(s.o.Primary)
 	}
 	return site
 }

@@ -3,7 +3,6 @@ package standby
 import (
 	"context"
 	"errors"
-	"fmt"
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -49,17 +48,13 @@ func ExpectStandby(fs vfs.FS, data string) error {
 	return errors.Join(durable.MakeDir(fs, data, 0o700), durable.MakeDir(fs, filepath.Join(data, rejoinedMark), 0o700))
 }
 
-// refuseEmptyPrimary returns an error if the node would form a primary in spite of ExpectStandby.
-func (o *SeedOptions) refuseEmptyPrimary() error {
-	marked, err := o.Dir.Has(rejoinedMark)
-	switch c := o.Config; {
-	case err != nil || !marked:
+// IsExpected reports whether ExpectStandby has marked a directory.
+func IsExpected(dir *datadir.Dir) (bool, error) { return dir.Has(rejoinedMark) }
+
+// forgetExpectation removes that mark once the directory belongs to a cluster again.
+func forgetExpectation(dir *datadir.Dir) error {
+	if marked, err := IsExpected(dir); !marked || dir.Fresh() {
 		return err
-	case !o.Dir.Fresh():
-		return o.Dir.Remove(rejoinedMark)
-	case c.Standby || c.LinkSeed != 0 || c.Join != "":
-		return nil
 	}
-	return fmt.Errorf("a rejoin has moved this node's data aside, so it would serve as an empty primary. "+
-		"Start it as a standby, with --link-seed. To undo the rejoin, replace %[1]s by the directory %[1]s.former-TIME", o.Dir.Path())
+	return dir.Remove(rejoinedMark)
 }

@@ -13,7 +13,7 @@ func (s *Site) startPairing(tasks *task.Runner) {
 			s.log.Warn("this node has learned the primary's addresses only after its start, and does not replicate: restart it")
 		}
 	}
-	if s.follow != nil && s.o.Pairing.Keyring().Applies(&s.cfg) {
+	if s.follow != nil && s.o.Pairing.Keyring().Applies(s.o.Primary) {
 		sources = s.follow.SetAddresses
 	}
 	tasks.Start(s.o.Pairing.Tasks(sources)...)

@@ -21,7 +21,7 @@ func (s *Site) serveLink(addRoutes func(*source.Server)) error {
 	}
 	o := source.Options{
 		Failover: s.failover,
-		Node:     s.cfg.NodeID, CurrentLogs: s.logs, Identity: s.Identity, Notes: linkNotes{s}, Switch: s.switchover, Cuts: s.Cuts,
+		Node:     s.groups.Self(), CurrentLogs: s.logs, Identity: s.Identity, Notes: linkNotes{s}, Switch: s.switchover, Cuts: s.Cuts,
 		Open: s.cfg.LinkTLSCA != "" && s.cfg.LinkServeTokenFile == "", Logger: s.log, Alert: s.health.Alert,
 	}
 	o.Site = s.o.Name

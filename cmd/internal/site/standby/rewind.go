@@ -21,7 +21,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/host/splitfile"
@@ -94,13 +94,7 @@ func Rewind(ctx context.Context, o RewindOptions) (*Rewound, error) {
 }
 
 func (o *RewindOptions) clientTLS() (*tls.Config, error) {
-	return linkClientTLS(&config.Config{
-		LinkSource:    strings.Join(o.Sources, ","),
-		LinkTokenFile: o.Token,
-		LinkTLSCert:   o.TLS.Cert,
-		LinkTLSKey:    o.TLS.Key,
-		LinkTLSCA:     o.TLS.CA,
-	}, o.Keys, o.Logger)
+	return linkClientTLS(startup.Primary{Addresses: o.Sources, TokenFile: o.Token, TLS: o.TLS}, o.Keys, o.Logger)
 }
 
 // standbyRefusal is the start of source.ReasonStandby in all releases. Their responses have no code

@@ -12,7 +12,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/host/splitfile"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/activity"
@@ -117,11 +117,12 @@ func seeded(dir *datadir.Dir, group uint64) (b link.Beginning, ok bool) {
 
 // SeedOptions configure FetchSeed.
 type SeedOptions struct {
-	Host   platform.Host
-	Dir    *datadir.Dir
-	Config *config.Config
-	Keys   *pairing.Keyring
-	Logger *slog.Logger
+	Host     platform.Host
+	Dir      *datadir.Dir
+	Plan     *startup.Plan
+	Keys     *pairing.Keyring
+	Logger   *slog.Logger
+	Compress bool
 	// Free returns the free disk space.
 	Free func() int64
 	// Downloading is called before a download begins or resumes.
@@ -130,11 +131,11 @@ type SeedOptions struct {
 	Progress func(text string, ratio float64)
 }
 
-// FetchSeed downloads the initial snapshot if a fresh directory is configured to start from one, or
+// FetchSeed downloads the initial snapshot if the plan is to start from one, or
 // resumes a download. It returns only when the snapshot is complete, because the node would
 // otherwise start empty. It returns nil for a directory that has none.
 func FetchSeed(ctx context.Context, o SeedOptions) (*Seed, error) {
-	if err := o.refuseEmptyPrimary(); err != nil {
+	if err := forgetExpectation(o.Dir); err != nil {
 		return nil, err
 	}
 	r, err := o.record()
@@ -145,14 +146,14 @@ func FetchSeed(ctx context.Context, o SeedOptions) (*Seed, error) {
 	if r.Whole && r.Seed.Address == "" { // it was not downloaded
 		return r, nil
 	}
-	cfg := o.Config
-	secure, err := linkClientTLS(cfg, o.Keys, o.Logger)
+	primary := o.Plan.Primary
+	secure, err := linkClientTLS(primary, o.Keys, o.Logger)
 	if err != nil {
 		return nil, err
 	}
 	source := link.SeedOptions{
-		Addresses: cfg.LinkSources(), TokenFile: cfg.LinkTokenFile, TLS: secure, Reader: ReaderName(r.Standby), Standby: r.Standby,
-		Host: o.Host, Logger: o.Logger, Compress: cfg.LinkCompress, Source: r.Source,
+		Addresses: primary.Addresses, TokenFile: primary.TokenFile, TLS: secure, Reader: ReaderName(r.Standby), Standby: r.Standby,
+		Host: o.Host, Logger: o.Logger, Compress: o.Compress, Source: r.Source,
 	}
 	r.renew = func(ctx context.Context) func() { return link.RenewSeed(ctx, source, r.Seed) }
 	if r.Whole {
@@ -167,7 +168,7 @@ func (o *SeedOptions) record() (*Seed, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case r == nil && o.Dir.Fresh() && o.Config.LinkSeed == o.Config.NodeID:
+	case r == nil && o.Plan.State == startup.Seed:
 		r = &Seed{Standby: cmp.Or(o.Keys.StandbyID(), uuid.NewString())}
 		return r, writeSeed(o.Dir, r)
 	case r != nil && r.Consumed && !r.Taken:

@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/drain"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/linkmode"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
@@ -37,6 +38,7 @@ import (
 // Options connect a Site to its node.
 type Options struct {
 	Config  config.Config
+	Primary startup.Primary // from the node's plan
 	Host    platform.Host
 	Logger  *slog.Logger
 	Dir     *datadir.Dir
@@ -196,11 +198,11 @@ func (s *Site) Start(tasks *task.Runner, addRoutes func(*source.Server)) error {
 	}
 	defer s.startPairing(tasks) // these are deferred, because they need s.follow
 	defer s.startRepairs(tasks)
-	if len(s.cfg.LinkSources()) == 0 {
+	if len(s.o.Primary.Addresses) == 0 {
 		tasks.Start(task.Once("promotion", panics.Link, s.watchReplayedPromotion))
 		return nil
 	}
-	secure, err := linkClientTLS(&s.cfg, s.o.Pairing.Keyring(), s.log)
+	secure, err := linkClientTLS(s.o.Primary, s.o.Pairing.Keyring(), s.log)
 	if err != nil {
 		return err
 	}
@@ -211,8 +213,8 @@ func (s *Site) Start(tasks *task.Runner, addRoutes func(*source.Server)) error {
 	}
 	s.follow = link.New(link.Options{
 		Host:      s.o.Host,
-		Addresses: s.cfg.LinkSources(),
-		TokenFile: s.cfg.LinkTokenFile,
+		Addresses: s.o.Primary.Addresses,
+		TokenFile: s.o.Primary.TokenFile,
 		TLS:       secure,
 		Name:      func() string { return ReaderName(s.o.Node.ClusterID()) },
 		Cluster:   s.o.Node.ClusterID,

@@ -4,7 +4,7 @@ import (
 	"crypto/tls"
 	"log/slog"
 
-	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 )
@@ -23,11 +23,11 @@ func (s *Site) linkServerTLS() (*tls.Config, error) {
 }
 
 // linkClientTLS returns the TLS configuration for connections to the primary, or nil for none.
-func linkClientTLS(cfg *config.Config, keys *pairing.Keyring, logger *slog.Logger) (*tls.Config, error) {
-	if keys.Applies(cfg) {
+func linkClientTLS(primary startup.Primary, keys *pairing.Keyring, logger *slog.Logger) (*tls.Config, error) {
+	if keys.Applies(primary) {
 		return keys.ClientTLS(), nil
 	}
-	return ClientTLS(certs.Files{Cert: cfg.LinkTLSCert, Key: cfg.LinkTLSKey, CA: cfg.LinkTLSCA}, logger)
+	return ClientTLS(primary.TLS, logger)
 }
 
 // ClientTLS returns the TLS configuration for connections to a link port, or nil without a CA.

@@ -618,9 +618,9 @@
 
 - name: only-first-member-founds-at-once
   breaks: The first node of a grown or restored cluster joins it after the loss of its volume.
-  file: cmd/internal/node/place.go
-  old: 'if !n.foundsAlone() {'
-  new: 'if !n.foundsAlone() || planted() {'
+  file: cmd/internal/cluster/startup/rules.go
+  old: 'callersAreAwaited.brokenIf(unaided &&'
+  new: 'callersAreAwaited.brokenIf(!planted() && unaided &&'
   test: cmd/internal/testing/simulation TestVolumesThatAreReplacedAsTheChecksAllowLoseNoStream
 
 - name: empty-members-elect-at-once
