@@ -86,7 +86,7 @@ func (n *Node) findPlace(ctx context.Context) error {
 		case startup.Ask:
 			n.answers.Asked |= p.Question
 			if err := n.ask(ctx, p.Question); err != nil {
-				return explainPeerPort(err)
+				return errors.Join(explainPeerPort(err), p.Reason)
 			}
 		case startup.Wait:
 			if time.Since(logged) > reasonLogged {
@@ -168,7 +168,7 @@ func (n *Node) askSeedCallers(ctx context.Context) (discovery.Place, error) {
 	if err = errors.Join(err, unreadable); err != nil {
 		return discovery.Place{}, err
 	}
-	return discovery.AwaitCall(ctx, port, cluster, n.rejoined.Peers)
+	return discovery.Lookout{Transport: port, Waiting: func(string) {}, Cluster: cluster, Peers: n.rejoined.Peers}.Search(ctx)
 }
 
 // takePlace makes the directory fit a final plan.

@@ -19,24 +19,36 @@ import (
 // callWait is the time within which a member dials the address of a peer that it misses.
 const callWait = 3 * time.Second
 
-// Lookout searches for the cluster of a node without data whose settings name no other first member.
+// Lookout searches for the cluster of a node that would otherwise begin one by itself.
 // That cluster may have grown since, and its members then dial this node's address.
 type Lookout struct {
 	Transport transport.Options // the peer port, its protection, the network and the logger
 	// Ask queries the other places at which the settings expect the cluster. An error means that one of
-	// them has not answered.
+	// them has not answered. It may be nil.
 	Ask     func(context.Context) (exists bool, err error)
 	Waiting func(reason string)
+
+	// If Cluster is set, only its members with data count. The search then ends early once all of Peers
+	// have called from outside it.
+	Cluster string
+	Peers   []uint64
 }
 
 // Search returns the node's place in a cluster that has called it, or the zero Place if the node may
 // found one. It returns founding.ErrExists if Ask has found the cluster.
 func (l Lookout) Search(ctx context.Context) (Place, error) {
 	var caller atomic.Pointer[transport.Hello]
+	var outsiders sync.Map
 	l.Transport.Called = func(h transport.Hello) {
-		if h.Cluster != "" {
+		if l.isMember(&h) {
 			caller.Store(&h)
+		} else {
+			outsiders.Store(h.From, true)
 		}
+	}
+	awaited := func(id uint64) bool {
+		_, called := outsiders.Load(id)
+		return !called
 	}
 	port, err := transport.Start(l.Transport)
 	if err != nil {
@@ -45,7 +57,13 @@ func (l Lookout) Search(ctx context.Context) (Place, error) {
 	defer port.Close()
 	began := time.Now()
 	for logged := began; ; {
-		exists, failure := l.Ask(ctx)
+		var exists bool
+		var failure error
+		pause := findInterval / 5
+		if l.Ask != nil {
+			exists, failure = l.Ask(ctx)
+			pause = findInterval
+		}
 		h := caller.Load()
 		if h != nil {
 			var place Place
@@ -56,9 +74,11 @@ func (l Lookout) Search(ctx context.Context) (Place, error) {
 		if exists && time.Since(began) >= callWait { // a call is preferred, because it needs no login
 			return Place{}, founding.ErrExists
 		}
-		reason := founding.Evidence{
-			Exists: exists || h != nil, Unanswered: failure != nil, Waited: time.Since(began), Listen: callWait, Timeout: founding.Timeout,
-		}.Check()
+		e := founding.Evidence{Exists: exists || h != nil, Unanswered: failure != nil, Waited: time.Since(began), Timeout: founding.Timeout}
+		if len(l.Peers) == 0 || slices.ContainsFunc(l.Peers, awaited) {
+			e.Listen = callWait
+		}
+		reason := e.Check()
 		if reason == nil {
 			return Place{}, ctx.Err()
 		}
@@ -70,48 +90,17 @@ func (l Lookout) Search(ctx context.Context) (Place, error) {
 			logged = time.Now()
 			l.Transport.Logger.Warn("the node is waiting for its cluster", "reason", reason)
 		}
-		if !task.Sleep(ctx, findInterval) {
+		if !task.Sleep(ctx, pause) {
 			return Place{}, fmt.Errorf("stopped before this node found its cluster: %v", reason)
 		}
 	}
 }
 
-// AwaitCall returns the node's place in a cluster if a member with data dials its address, and otherwise
-// the zero Place. It returns early once all of peers have called from outside that cluster.
-func AwaitCall(ctx context.Context, o transport.Options, cluster string, peers []uint64) (Place, error) {
-	var member atomic.Pointer[transport.Hello]
-	var outsiders sync.Map
-	o.Called = func(h transport.Hello) {
-		if h.Cluster == cluster && !h.Fresh {
-			member.Store(&h)
-		} else {
-			outsiders.Store(h.From, true)
-		}
+func (l Lookout) isMember(caller *transport.Hello) bool {
+	if l.Cluster == "" {
+		return caller.Cluster != ""
 	}
-	port, err := transport.Start(o)
-	if err != nil {
-		return Place{}, err
-	}
-	defer port.Close()
-	silent := func(id uint64) bool {
-		_, called := outsiders.Load(id)
-		return !called
-	}
-	for began := time.Now(); task.Sleep(ctx, findInterval/5); {
-		if h := member.Load(); h != nil {
-			place, err := placeAt(ctx, port, h)
-			if err == nil {
-				return place, nil
-			}
-			if time.Since(began) >= logInterval {
-				began = time.Now()
-				o.Logger.Warn("the node is waiting for its cluster", "reason", err)
-			}
-		} else if time.Since(began) >= callWait || (len(peers) > 0 && !slices.ContainsFunc(peers, silent)) {
-			break
-		}
-	}
-	return Place{}, ctx.Err()
+	return caller.Cluster == l.Cluster && !caller.Fresh
 }
 
 // placeAt asks a member that has dialled this node for the details of its cluster.

@@ -110,8 +110,8 @@ func (f *facts) instead(p Plan, broken rule) Plan {
 		return p.end(Refuse, errors.New("a rejoin has moved this node's data aside, so it would serve as an empty primary. "+
 			"Start it as a standby, with --link-seed. To undo the rejoin, replace the data directory by the one that ends in .former-TIME"))
 	case notWithAPairsKeys:
-		return p.end(Refuse, errors.New("the data directory has the keys of a pair of sites but no data, so this node would serve as an "+
-			"empty primary. Put its data back, or start it with --join or --pair-file. To begin a new cluster, empty the directory"))
+		return f.awaitCall(p, errors.New("the data directory has the keys of a pair of sites but no data, so this node would serve as an "+
+			"empty primary. Put its data back, or start the other nodes of its cluster. To begin a new cluster, empty the directory"))
 	case otherSitesDataCounts:
 		return f.awaitCall(p, fmt.Errorf("the other site has data, at %s, so this site would serve as an empty primary. Start the nodes "+
 			"that have this site's data. If none has, promote the other site and set link-seed here, or remove link-source to begin anew",
