@@ -43,11 +43,40 @@ const NoLoopbackUsers = "none"
 const linkDefault = ":7500"
 
 // Config holds the settings of `serve`. Each is a flag, an UNDERSTUDY_ variable and a key of the
-// YAML file. The tag "as" names the forms that a setting takes (see kinds).
+// YAML file. The tag "as" names the forms that a setting takes (see kinds). The settings are grouped
+// by subject, so that a package can take only its own. The groups do not show in the keys.
 type Config struct {
+	NodeSettings       `yaml:",inline"`
+	ListenerSettings   `yaml:",inline"`
+	MQTTSettings       `yaml:",inline"`
+	STOMPSettings      `yaml:",inline"`
+	WebSettings        `yaml:",inline"`
+	ClusterSettings    `yaml:",inline"`
+	TLSSettings        `yaml:",inline"`
+	LinkSettings       `yaml:",inline"`
+	WitnessSettings    `yaml:",inline"`
+	SitesSettings      `yaml:",inline"`
+	BackupSettings     `yaml:",inline"`
+	EncryptionSettings `yaml:",inline"`
+	DefaultSettings    `yaml:",inline"`
+	LDAPSettings       `yaml:",inline"`
+	AuthSettings       `yaml:",inline"`
+	DefinitionSettings `yaml:",inline"`
+	LimitSettings      `yaml:",inline"`
+	DeliverySettings   `yaml:",inline"`
+	ClientSettings     `yaml:",inline"`
+	ReportSettings     `yaml:",inline"`
+	RabbitMQSettings   `yaml:",inline"`
+}
+
+// NodeSettings say which node this is, and where its data is.
+type NodeSettings struct {
 	Data   string `yaml:"data" as:"path"`
 	NodeID uint64 `yaml:"node-id"`
+}
 
+// ListenerSettings are the ports for AMQP, administration, peers and metrics, and the terms of their connections.
+type ListenerSettings struct {
 	AMQP  string `yaml:"amqp" as:"optional"`  // "" is off
 	AMQPS string `yaml:"amqps" as:"optional"` // "" is off
 	Admin string `yaml:"admin" as:"listener"`
@@ -70,7 +99,10 @@ type Config struct {
 	IncomingTimestamps   string `yaml:"incoming-timestamps" as:"choice"`
 
 	ExtraListeners string `yaml:"extra-listeners" as:"listeners"` // PROTOCOL://HOST:PORT,...
+}
 
+// MQTTSettings configure the MQTT listeners.
+type MQTTSettings struct {
 	MQTT                 string  `yaml:"mqtt" as:"optional"`
 	MQTTS                string  `yaml:"mqtts" as:"optional"`
 	WebMQTT              string  `yaml:"web-mqtt" as:"optional"`
@@ -90,7 +122,10 @@ type Config struct {
 	MQTTAnonymousUser    string  `yaml:"mqtt-anonymous-user"`
 	MQTTAnonymousPass    string  `yaml:"mqtt-anonymous-pass"`
 	MQTTLoginTimeout     float64 `yaml:"mqtt-login-timeout" as:"seconds"`
+}
 
+// STOMPSettings configure the STOMP listeners.
+type STOMPSettings struct {
 	STOMP                string  `yaml:"stomp" as:"optional"`
 	STOMPS               string  `yaml:"stomps" as:"optional"`
 	WebSTOMP             string  `yaml:"web-stomp" as:"optional"`
@@ -106,14 +141,20 @@ type Config struct {
 	STOMPAnonymousUser   string  `yaml:"stomp-anonymous-user"`
 	STOMPAnonymousPass   string  `yaml:"stomp-anonymous-pass"`
 	STOMPLoginTimeout    float64 `yaml:"stomp-login-timeout" as:"seconds"`
+}
 
+// WebSettings configure the WebSocket listeners.
+type WebSettings struct {
 	WebMQTTPath    string `yaml:"web-mqtt-path"`
 	WebSTOMPPath   string `yaml:"web-stomp-path"`
 	WebSTOMPFrames string `yaml:"web-stomp-frames" as:"choice"`
 	WebOrigins     string `yaml:"web-origins" as:"origins"`
 	WebTLSCert     string `yaml:"web-tls-cert" as:"path"`
 	WebTLSKey      string `yaml:"web-tls-key" as:"path"`
+}
 
+// ClusterSettings name the node's cluster, and its part in the placement of replicas.
+type ClusterSettings struct {
 	Cluster string `yaml:"cluster" as:"members"` // 1=HOST:PORT,2=...; "" is this node alone
 	Join    string `yaml:"join" as:"urls"`       // URL,...; "" is none
 	Groups  int    `yaml:"groups"`               // data groups, in addition to the system group
@@ -123,7 +164,10 @@ type Config struct {
 	HostName            string  `yaml:"host-name"`
 	Weight              int     `yaml:"weight"`
 	ReplaceAfterSeconds float64 `yaml:"replace-after-seconds" as:"seconds"`
+}
 
+// TLSSettings protect the ports for clients, administration and peers.
+type TLSSettings struct {
 	TLSCert      string `yaml:"tls-cert" as:"path"`
 	TLSKey       string `yaml:"tls-key" as:"path"`
 	TLSCA        string `yaml:"tls-ca" as:"path"`
@@ -139,7 +183,10 @@ type Config struct {
 	PeerSecretFile      string `yaml:"peer-secret-file" as:"path"`
 	PeerSecretAlternate string `yaml:"peer-secret-alternate"`
 	PeerSecretOptional  bool   `yaml:"peer-secret-optional"`
+}
 
+// LinkSettings configure replication between clusters.
+type LinkSettings struct {
 	Link           string `yaml:"link" as:"listener"`         // the primary's side; "" is :7500 once there is a token or a CA
 	LinkSource     string `yaml:"link-source" as:"addresses"` // HOST:LINKPORT,... of the primary; "" for no standby
 	LinkTokenFile  string `yaml:"link-token-file" as:"tokens"`
@@ -161,20 +208,29 @@ type Config struct {
 	LinkTLSCert         string  `yaml:"link-tls-cert" as:"path"`
 	LinkTLSKey          string  `yaml:"link-tls-key" as:"path"`
 	LinkTLSCA           string  `yaml:"link-tls-ca" as:"path"`
+}
 
+// WitnessSettings say how to reach the witness.
+type WitnessSettings struct {
 	Witness          string `yaml:"witness"`
 	WitnessTokenFile string `yaml:"witness-token-file" as:"tokens"`
 	WitnessTLSCert   string `yaml:"witness-tls-cert" as:"path"`
 	WitnessTLSKey    string `yaml:"witness-tls-key" as:"path"`
 	WitnessTLSCA     string `yaml:"witness-tls-ca" as:"path"`
+}
 
+// SitesSettings declare the deployment's sites and their protection.
+type SitesSettings struct {
 	Sites             string  `yaml:"sites" as:"sites"` // SITE=HOST:LINKPORT,...
 	SitesSecretFile   string  `yaml:"sites-secret-file" as:"path"`
 	ReplicationMode   string  `yaml:"replication-mode" as:"choice"` // "" leaves it to the commands, as do Failover and BackupTo
 	ReplicationOnLoss string  `yaml:"replication-on-loss"`
 	Failover          string  `yaml:"failover" as:"choice"`
 	FailoverAfter     float64 `yaml:"failover-after" as:"seconds"`
+}
 
+// BackupSettings declare backups, a restore or a recovery.
+type BackupSettings struct {
 	BackupTo                string `yaml:"backup-to"`
 	BackupKeep              int    `yaml:"backup-keep"`
 	BackupEncryptTo         string `yaml:"backup-encrypt-to" as:"keys"`
@@ -188,10 +244,16 @@ type Config struct {
 	RestoreBackup       string `yaml:"restore-backup"`
 	RestoreIdentityFile string `yaml:"restore-identity-file" as:"path"`
 	RecoverFrom         string `yaml:"recover-from"` // NODE@CLUSTER-ID
+}
 
+// EncryptionSettings supply the master keys of the data directory.
+type EncryptionSettings struct {
 	EncryptionKeyFile    string `yaml:"encryption-key-file" as:"path"`
 	EncryptionKeyCommand string `yaml:"encryption-key-command"`
+}
 
+// DefaultSettings give a new cluster's first user and vhost, and the defaults for later ones.
+type DefaultSettings struct {
 	DefaultUser     string `yaml:"default-user"`
 	DefaultPass     string `yaml:"default-pass"` // "" is none, which only guest may have
 	DefaultPassFile string `yaml:"default-pass-file" as:"path"`
@@ -200,14 +262,20 @@ type Config struct {
 
 	PasswordHashing  string `yaml:"password-hashing" as:"choice"`
 	DefaultQueueType string `yaml:"default-queue-type" as:"choice"`
+}
 
+// LDAPSettings configure logins by LDAP.
+type LDAPSettings struct {
 	LDAPServers          string `yaml:"ldap-servers" as:"ldap-urls"`
 	LDAPBindDN           string `yaml:"ldap-bind-dn"`
 	LDAPBindPasswordFile string `yaml:"ldap-bind-password-file" as:"path"`
 	LDAPTLSCA            string `yaml:"ldap-tls-ca" as:"path"`
 	LDAPTLSCert          string `yaml:"ldap-tls-cert" as:"path"`
 	LDAPTLSKey           string `yaml:"ldap-tls-key" as:"path"`
+}
 
+// AuthSettings order the login backends, and configure the one that uses HTTP.
+type AuthSettings struct {
 	AuthBackends              string  `yaml:"auth-backends" as:"backends"`
 	AuthHTTPUserPath          string  `yaml:"auth-http-user-path" as:"url"`
 	AuthHTTPVhostPath         string  `yaml:"auth-http-vhost-path" as:"url"`
@@ -222,13 +290,19 @@ type Config struct {
 	AuthHTTPTLSServerName     string  `yaml:"auth-http-tls-server-name"`
 	AuthCacheSeconds          float64 `yaml:"auth-cache-seconds" as:"seconds"`
 	AuthCacheRefusals         bool    `yaml:"auth-cache-refusals"`
+}
 
+// DefinitionSettings name the definitions to load, and restrict their shovels and federation links.
+type DefinitionSettings struct {
 	LoadDefinitions string `yaml:"load-definitions" as:"path"` // a file or directory; "" is none
 	SkipRefused     bool   `yaml:"skip-refused"`
 
 	BridgeHosts       string `yaml:"bridge-hosts" as:"hosts"` // "" is everywhere
 	ShovelPredeclared bool   `yaml:"shovel-predeclared"`
+}
 
+// LimitSettings limit the node's use of memory, disk and time.
+type LimitSettings struct {
 	MaxMessageBytes int64   `yaml:"max-message-bytes" as:"size"`
 	HistoryHours    float64 `yaml:"history-hours" as:"hours"`
 	HistoryBytes    int64   `yaml:"history-bytes" as:"size"`
@@ -237,7 +311,10 @@ type Config struct {
 	ConnectionsMax  int     `yaml:"connections-max"`
 	DiskFreeMin     string  `yaml:"disk-free-min" as:"floors"` // alarm.ParseFloors
 	DrainSeconds    float64 `yaml:"drain-seconds" as:"seconds"`
+}
 
+// DeliverySettings are the rules for deliveries.
+type DeliverySettings struct {
 	ConsumerTimeoutSeconds float64 `yaml:"consumer-timeout-seconds" as:"seconds"` // 0 is no timeout
 
 	QuorumDeliveryLimit int64 `yaml:"quorum-delivery-limit"` // -1 is no limit
@@ -248,7 +325,10 @@ type Config struct {
 	QuorumRelaxedChecks   bool `yaml:"quorum-relaxed-checks"`
 
 	DefaultConsumerPrefetch int `yaml:"default-consumer-prefetch"` // 0 is no limit
+}
 
+// ClientSettings say what the node tells its clients, and limit what they may keep in it.
+type ClientSettings struct {
 	ProductName string `yaml:"product-name" as:"choice"`
 
 	AMQPAdvertise      string `yaml:"amqp-advertise" as:"address"` // HOST:PORT; "" is the peer address's host and the AMQP port
@@ -260,7 +340,10 @@ type Config struct {
 	MQTTWillBytesPerUserMax     int64 `yaml:"mqtt-will-bytes-per-user-max" as:"size"`
 	MQTTRetainedPerUserMax      int64 `yaml:"mqtt-retained-per-user-max"`
 	MQTTRetainedBytesPerUserMax int64 `yaml:"mqtt-retained-bytes-per-user-max" as:"size"`
+}
 
+// ReportSettings configure traces, the log and events.
+type ReportSettings struct {
 	OTLPEndpoint       string `yaml:"otlp-endpoint" as:"url"` // URL; "" is off, or what OTEL_EXPORTER_OTLP_ENDPOINT says
 	Trace              string `yaml:"trace" as:"sampling"`    // core.ParseSampling; "" is follow, or what OTEL_TRACES_SAMPLER says
 	TracesPerSecondMax int64  `yaml:"traces-per-second-max"`
@@ -273,7 +356,10 @@ type Config struct {
 	LogExchange        bool   `yaml:"log-exchange"`
 	LogExchangeLevel   string `yaml:"log-exchange-level" as:"choice"`
 	EventExchangeVhost string `yaml:"event-exchange-vhost"` // "" for no event exchange
+}
 
+// RabbitMQSettings control the use of RabbitMQ's configuration.
+type RabbitMQSettings struct {
 	RabbitMQConfig bool   `yaml:"rabbitmq-config"`
 	RabbitMQIgnore string `yaml:"rabbitmq-ignore" as:"names"`
 	RabbitMQ       Switch `yaml:"-"`
@@ -427,16 +513,16 @@ func (c *Config) HistoryWindow() time.Duration {
 }
 
 // LinkHold returns how long the log is retained for an unreachable standby.
-func (c Config) LinkHold() time.Duration {
+func (c LinkSettings) LinkHold() time.Duration {
 	return time.Duration(c.LinkHoldSeconds * float64(time.Second))
 }
 
 // LinkSources returns --link-source as a list.
-func (c Config) LinkSources() []string { return list(c.LinkSource) }
+func (c LinkSettings) LinkSources() []string { return list(c.LinkSource) }
 
 // LinkAddress returns the listen address for replication. It is empty without a token or a CA,
 // because no standby could authenticate. Without TLS, an address without a host means loopback.
-func (c Config) LinkAddress() string {
+func (c LinkSettings) LinkAddress() string {
 	if c.LinkServeTokenFile == "" && c.LinkFenceTokenFile == "" && c.LinkTLSCA == "" {
 		return ""
 	}

@@ -83,11 +83,9 @@ func TestEverySettingIsAFlagAVariableAndAKey(t *testing.T) {
 	Flags(flags)
 	given := map[string]bool{}
 	flags.VisitAll(func(f *pflag.Flag) { given[f.Name] = true })
-	settings := reflect.TypeFor[Config]()
-	for i := range settings.NumField() {
-		f := settings.Field(i)
+	for _, f := range reflect.VisibleFields(reflect.TypeFor[Config]()) {
 		key := f.Tag.Get("yaml")
-		if key == "-" {
+		if key == "-" || f.Anonymous {
 			continue
 		}
 		delete(given, key)
@@ -171,10 +169,9 @@ func TestAPrintedConfigurationReadsBackAsTheSame(t *testing.T) {
 // valueOf returns the value of the setting with a YAML key.
 func valueOf(t *testing.T, c Config, key string) any {
 	t.Helper()
-	v := reflect.ValueOf(c)
-	for i := range v.NumField() {
-		if v.Type().Field(i).Tag.Get("yaml") == key {
-			return v.Field(i).Interface()
+	for _, s := range c.settings() {
+		if s.name == key {
+			return s.value.Interface()
 		}
 	}
 	t.Fatalf("no setting %s", key)

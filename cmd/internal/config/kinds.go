@@ -3,7 +3,6 @@ package config
 import (
 	"cmp"
 	"net"
-	"reflect"
 	"strconv"
 	"strings"
 	"sync"
@@ -106,8 +105,8 @@ func kindName(f *pflag.Flag) string {
 // taggedKinds returns the `as` tags of Config by the names of their settings.
 var taggedKinds = sync.OnceValue(func() map[string]string {
 	tags := map[string]string{}
-	for field := range reflect.TypeFor[Config]().Fields() {
-		tags[field.Tag.Get("yaml")] = field.Tag.Get("as")
+	for _, s := range new(Config).settings() {
+		tags[s.name] = s.kind
 	}
 	return tags
 })

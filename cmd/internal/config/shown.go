@@ -39,9 +39,11 @@ type setting struct {
 
 // settings returns the settings of c. Setting their values changes c.
 func (c *Config) settings() (all []setting) {
-	for field, value := range reflect.ValueOf(c).Elem().Fields() {
-		if name := field.Tag.Get("yaml"); name != "-" {
-			all = append(all, setting{name, field.Tag.Get("as"), value})
+	for _, group := range reflect.ValueOf(c).Elem().Fields() {
+		for field, value := range group.Fields() {
+			if name := field.Tag.Get("yaml"); name != "-" {
+				all = append(all, setting{name, field.Tag.Get("as"), value})
+			}
 		}
 	}
 	return all

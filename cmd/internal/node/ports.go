@@ -65,10 +65,10 @@ func (n *Node) listen() (err error) {
 			return fmt.Errorf("--metrics-tls-cert: %w", err)
 		}
 	}
-	restrictTLS(&n.cfg, "metrics-tls-cert", n.metricsTLS)
-	restrictTLS(&n.cfg, "tls-cert", n.clientTLS)
-	restrictTLS(&n.cfg, "admin-tls-cert", n.adminTLS)
-	restrictTLS(&n.cfg, "web-tls-cert", n.webTLS)
+	restrictTLS(n.cfg.RabbitMQ, "metrics-tls-cert", n.metricsTLS)
+	restrictTLS(n.cfg.RabbitMQ, "tls-cert", n.clientTLS)
+	restrictTLS(n.cfg.RabbitMQ, "admin-tls-cert", n.adminTLS)
+	restrictTLS(n.cfg.RabbitMQ, "web-tls-cert", n.webTLS)
 	for _, l := range n.wantedPorts() {
 		if l.address == "" {
 			continue

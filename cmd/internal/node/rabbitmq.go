@@ -58,8 +58,8 @@ func (n *Node) certificateLogin() func(*x509.Certificate, net.Addr) (string, err
 
 // restrictTLS applies the TLS versions and the depth of RabbitMQ's configuration to a listener.
 // setting names the listener's certificate, and server is nil or comes from certs.Server.
-func restrictTLS(cfg *config.Config, setting string, server *tls.Config) {
-	t := cfg.RabbitMQ.Translated
+func restrictTLS(rabbitMQ config.Switch, setting string, server *tls.Config) {
+	t := rabbitMQ.Translated
 	if t == nil || server == nil {
 		return
 	}

@@ -47,7 +47,7 @@ func (p *waitingPort) adminTLS() (secure *tls.Config, err error) {
 		return nil, nil
 	}
 	if secure, err = certs.Server(certs.Files{Cert: cfg.AdminTLSCert, Key: cfg.AdminTLSKey}, p.o.Logger); err == nil {
-		restrictTLS(cfg, "admin-tls-cert", secure)
+		restrictTLS(cfg.RabbitMQ, "admin-tls-cert", secure)
 	}
 	return secure, err
 }

@@ -5,10 +5,13 @@ import (
 	"go/token"
 	"go/types"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"testing"
 
 	"golang.org/x/tools/go/packages"
+
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 )
 
 const configPath = modulePath + "/cmd/internal/config"
@@ -40,6 +43,7 @@ func bad(o *Options, c *config.Config) (id uint64, join *string) {
 	*c = o.Config
 	c.RabbitMQ.Translated.Ignored[0] = ""
 	join = &c.Join
+	(&c.LinkSettings).Link = ""
 	c = &o.Config
 	return id, join
 }
@@ -48,7 +52,7 @@ func bad(o *Options, c *config.Config) (id uint64, join *string) {
 	for _, at := range changesOfSettings(typed(t, map[string][]byte{path: []byte(bad)}, modulePath+"/cmd/internal/site/rejoin")[0]) {
 		lines = append(lines, at.Line)
 	}
-	if want := []int{6, 7, 8, 9, 10, 11}; !slices.Equal(lines, want) {
+	if want := []int{6, 7, 8, 9, 10, 11, 12, 12}; !slices.Equal(lines, want) {
 		t.Errorf("found the lines %v, want %v", lines, want)
 	}
 }
@@ -81,7 +85,10 @@ func changesOfSettings(p *packages.Package) (found []token.Position) {
 	return found
 }
 
-func isConfig(t types.Type) bool { return t != nil && t.String() == configPath+".Config" }
+// configType matches config.Config and its groups.
+var configType = regexp.MustCompile("^" + regexp.QuoteMeta(configPath) + `\.(Config|\w+Settings)$`)
+
+func isConfig(t types.Type) bool { return t != nil && configType.MatchString(t.String()) }
 
 // isPartOfConfig reports whether an expression selects from a config.Config, at any depth.
 func isPartOfConfig(info *types.Info, x ast.Expr) bool {
