@@ -218,7 +218,8 @@ func (x *start) run(waived rule) (Plan, error) {
 		if f.asked(p.Question) || p.Question == 0 {
 			return p, errors.New("the questions do not end")
 		}
-		if f.a.Asked |= p.Question; !x.answer(p, &f.a) {
+		f.a.Asked |= p.Question
+		if !x.answer(p, &f.a) {
 			return p, nil
 		}
 	}

@@ -10,8 +10,6 @@ import (
 	"testing"
 
 	"golang.org/x/tools/go/packages"
-
-	"github.com/understudy-mq/understudy/cmd/internal/config"
 )
 
 const configPath = modulePath + "/cmd/internal/config"
