@@ -20,7 +20,7 @@ func deploymentCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "write DIRECTORY",
 		Short: "Write the settings, certificates and secrets of a protected deployment",
-		Long: `Write the files of one or two sites with TLS, synchronous replication, automatic failover and backups:
+		Long: `Write the files of any number of sites with TLS, synchronous replication, automatic failover and backups:
 a directory for each host, and the files of the sidecars, the command line and Prometheus. The command
 contacts no host.
 
@@ -35,7 +35,7 @@ be restored. Keep it private, and keep a copy away from the sites.`,
 	}
 	var d deployment.Description
 	f := cmd.Flags()
-	f.StringArrayVar(&d.Sites, "site", nil, "a site as NAME=HOST,HOST,HOST; repeat it for the second site, which starts as the standby")
+	f.StringArrayVar(&d.Sites, "site", nil, "a site as NAME=HOST,HOST,HOST; repeat it for each further site, which starts as a standby")
 	f.BoolVar(&d.Kubernetes, "kubernetes", false, "write values for the chart; each --site is then NAME=DOMAIN")
 	f.StringVar(&d.Namespace, "namespace", "default",
 		"with --kubernetes: the namespace of the releases, for their Service's name in the certificate")
@@ -87,13 +87,26 @@ func printChanges(out io.Writer, changes []deployment.Change) {
 	_ = table.Flush() // the next write reports a closed output
 }
 
-// nextSteps says how to carry out the actions of changes, in their order.
-var nextSteps = [][2]string{
-	{deployment.Reload, "run at each site: understudy settings reload"},
-	{deployment.Restart, "restart what is marked so, and the nodes one at a time, as in docs/operate.md"},
-	{deployment.Start, "start what is new, as in docs/declared.md"},
-	{deployment.Remove, "retire the nodes of the removed hosts, as in docs/operate.md"},
+// nextSteps says how to carry out changes, in order.
+var nextSteps = []struct {
+	needed func(deployment.Change) bool
+	text   string
+}{
+	{takes(deployment.Stop), "if a removed site is the primary, run at another site: understudy standby switchover"},
+	{replacesWitness, "for the new witness, run: understudy failover disable"},
+	{takes(deployment.Reload), "run at each site: understudy settings reload"},
+	{takes(deployment.Restart), "restart what is marked so, and the nodes one at a time, as in docs/operate.md"},
+	{replacesWitness, "unless failover is now manual, run: understudy failover enable"},
+	{takes(deployment.Start), "start what is new, as in docs/declared.md"},
+	{takes(deployment.Remove), "retire the nodes of the removed hosts, as in docs/operate.md"},
+	{takes(deployment.Stop), "stop the nodes of the removed site for good, and run the command that this names: understudy problems"},
 }
+
+func takes(action string) func(deployment.Change) bool {
+	return func(c deployment.Change) bool { return c.Action == action }
+}
+
+func replacesWitness(c deployment.Change) bool { return slices.Contains(c.Names, "witness") }
 
 func printDeployment(out io.Writer, r deployment.Result) error {
 	next := []string{"install them, as in docs/declared.md, or docs/install.md for Kubernetes"}
@@ -101,8 +114,8 @@ func printDeployment(out io.Writer, r deployment.Result) error {
 		next[0] += ". Keep a copy of backup.key: no backup can be restored without it"
 	}
 	for _, step := range nextSteps {
-		if r.Renewed && slices.ContainsFunc(r.Changes, func(c deployment.Change) bool { return c.Action == step[0] }) {
-			next = append(next, step[1])
+		if r.Renewed && slices.ContainsFunc(r.Changes, step.needed) {
+			next = append(next, step.text)
 		}
 	}
 	for _, secret := range slices.Sorted(maps.Keys(r.Rotating)) {

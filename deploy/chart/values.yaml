@@ -7,7 +7,7 @@ imagePullSecrets: [] # such as [{name: registry}] or [registry]
 # peer port, and closes the plain AMQP port. Settings can name any of its keys as /etc/understudy/secret/KEY.
 secret: ""
 
-# One or two sites, the same list at both. It requires secret, and the same release name at both sites.
+# All sites, the same list at each. It requires secret, and the same release name at each site.
 # Append any further standby that commands have added, so that empty pods found no second primary beside it.
 # Pod N of a site is reached from other clusters as RELEASE-N.DOMAIN, and any ready pod as DOMAIN. Example:
 #   sites: [{name: east, domain: east.example.com}, {name: west, domain: west.example.com}]
@@ -67,7 +67,7 @@ peerSecret: ""
 networkPolicy:
   enabled: true
   metricsFrom: [] # more peers, such as [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
-  clientsFrom: [] # the peers that may use the client, admin and link ports; empty allows all
+  clientsFrom: [] # the peers that may use the client, admin and link ports; empty means all pods, private networks and expose.sourceRanges
   extraPorts: [] # more ports for those peers, if the settings move a listener
 
 # The metrics port exposes all queue names without a password. The Service RELEASE-nodes always has it.

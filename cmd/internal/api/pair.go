@@ -39,6 +39,8 @@ type PairSite struct {
 	Epoch      uint64     `json:"epoch"`      // counts pairings; 0 before the first
 	Invitation string     `json:"invitation"` // the SHA-256 of the secret that paired the sites
 	Nodes      []PairNode `json:"nodes"`
+	// Revoked has the keys of the latest former partners. They are refused even if they know the sites' secret.
+	Revoked []string `json:"revoked,omitempty"`
 }
 
 // PairNode is a node's public key and link address.

@@ -37,7 +37,7 @@ const (
 
 func (c *Config) bindDeclared(f *pflag.FlagSet) {
 	f.StringVar(&c.Sites, "sites", c.Sites,
-		"link addresses of all sites' nodes, as SITE=HOST:PORT,...; an empty node asks the first two for its role, and the first site founds")
+		"link addresses of all sites' nodes, as SITE=HOST:PORT,...; an empty node asks them for its role, and the first site founds")
 	f.StringVar(&c.SitesSecretFile, "sites-secret-file", c.SitesSecretFile,
 		"file with a random secret of at least 32 characters, with which the nodes of --sites trust each other")
 	f.StringVar(&c.ReplicationMode, "replication-mode", c.ReplicationMode, "sync, bounded or async, as for 'standby mode'")
@@ -73,17 +73,20 @@ type Site struct {
 	Addresses []string // of its nodes' link ports
 }
 
-// pairSize is the number of sites that the settings pair. Commands add the further ones.
-const pairSize = 2
+// HasAny reports whether one of some link addresses is the site's.
+func (s Site) HasAny(addresses []string) bool {
+	return slices.ContainsFunc(addresses, func(a string) bool { return slices.Contains(s.Addresses, a) })
+}
 
-// DeclaredSites returns the sites that the setting sites pairs, and the names of the further ones. The setting must be valid.
-func (c Config) DeclaredSites() (pair []Site, further []string) {
+// DeclaredSites returns the sites of the setting sites, which must be valid.
+func (c Config) DeclaredSites() []Site {
 	sites, _ := c.parseSites()
-	pair = sites[:min(len(sites), pairSize)]
-	for _, site := range sites[len(pair):] {
-		further = append(further, site.Name)
-	}
-	return pair, further
+	return sites
+}
+
+// OtherSites is DeclaredSites without this node's site.
+func (c Config) OtherSites() []Site {
+	return slices.DeleteFunc(c.DeclaredSites(), func(s Site) bool { return s.Name == c.SiteName })
 }
 
 func (c Config) parseSites() (sites []Site, err error) {
@@ -221,8 +224,6 @@ func (c Config) checkSites(f *Faults) {
 	switch {
 	case err != nil:
 		f.add("sites", "%v", err)
-	case own >= pairSize:
-		f.add("sites", "pairs only its first two sites: start %s without this setting, as in docs/several-standbys.md", c.SiteName)
 	case own < 0:
 		f.add("site-name", "must be one of the names in --sites")
 	case invalid != nil: // checkMembers reports it

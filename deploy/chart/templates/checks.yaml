@@ -7,7 +7,7 @@
 {{- if and (not .domain) (gt (len $.Values.sites) 1) }}
 {{- fail (printf "sites: give %s a domain, under which the other site reaches its pods" .name) }}
 {{- end }}
-{{- if or (has .name $names) (has .domain $domains) }}{{ fail "sites: the two sites need different names and domains" }}{{ end }}
+{{- if or (has .name $names) (has .domain $domains) }}{{ fail "sites: the sites need different names and domains" }}{{ end }}
 {{- if and (eq .name $.Values.siteName) .nodes (ne (int .nodes) (int $.Values.nodes)) }}
 {{- fail (printf "nodes: must be %d, as in the entry of %s in sites" (int .nodes) .name) }}
 {{- end }}

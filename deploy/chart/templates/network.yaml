@@ -1,6 +1,12 @@
 {{- $policy := .Values.networkPolicy | default dict }}
 {{- if dig "enabled" true $policy }}
 {{- $name := .Release.Name }}
+{{- /* A load balancer may hide its client behind a node's address, which is usually a private one. */}}
+{{- $private := list "10.0.0.0/8" "172.16.0.0/12" "192.168.0.0/16" "100.64.0.0/10" "fc00::/7" }}
+{{- $nearby := list (dict "namespaceSelector" dict) }}
+{{- range concat $private (dig "sourceRanges" list (.Values.expose | default dict) | default list) | uniq }}
+{{- $nearby = append $nearby (dict "ipBlock" (dict "cidr" .)) }}
+{{- end }}
 # The metrics port has no authentication, and only nodes need the peer port.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -18,7 +24,5 @@ spec:
     - ports: [{port: 15692}]
       from: {{ toJson (prepend ($policy.metricsFrom | default list) (dict "podSelector" dict)) }}
     - ports: [{port: 5671}, {port: 5672}, {port: 7500}, {port: 15672}{{ range include "understudy.protocolPorts" . | fromYaml }}, {port: {{ int . }}}{{ end }}{{ range $policy.extraPorts }}, {port: {{ int . }}}{{ end }}]
-      {{- with $policy.clientsFrom }}
-      from: {{ toJson . }}
-      {{- end }}
+      from: {{ toJson ($policy.clientsFrom | default $nearby) }}
 {{- end }}

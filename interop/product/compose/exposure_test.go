@@ -3,6 +3,7 @@
 package compose
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"slices"
@@ -29,7 +30,7 @@ func TestComposePublishesOnLoopbackByDefault(t *testing.T) {
 }
 
 // openPorts returns the ports of the clients' Service, and those that the NetworkPolicy opens to
-// everybody.
+// clients. It fails the test if a port is open to all addresses.
 func openPorts(t *testing.T, values map[string]any) (service, policy []int) {
 	t.Helper()
 	text, err := render(t, needed(values))
@@ -53,8 +54,11 @@ func openPorts(t *testing.T, values map[string]any) (service, policy []int) {
 			}
 		}
 		for _, rule := range x.Spec.Ingress {
+			if len(rule.From) == 0 {
+				t.Errorf("the ports %v are open to all addresses", rule.Ports)
+			}
 			for _, p := range rule.Ports {
-				if len(rule.From) == 0 {
+				if strings.Contains(fmt.Sprint(rule.From), "ipBlock") {
 					policy = append(policy, p.Port)
 				}
 			}

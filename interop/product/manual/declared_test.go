@@ -55,23 +55,30 @@ type declared struct {
 	password string
 }
 
-func TestADeclaredPairKeepsAConfirmedMessageThroughTheLossOfItsPrimary(t *testing.T) {
-	t.Parallel()
+// deploy follows the page's first section.
+func deploy(t *testing.T) *declared {
 	all, err := pages()
 	must(t, err)
 	t.Cleanup(func() { save(t, all["declared"]) })
 	steps := stepsOf(all, declaredPair)
-	write, distribute, startNodes, check := steps[0].block, steps[1].block, steps[2].block, steps[len(steps)-1].block
 	d := &declared{deployment: newDeployment(t, all)}
-	d.run(strings.TrimSpace(write.text)+d.provideThirdParties(), localhost)
+	d.run(strings.TrimSpace(steps[0].block.text)+d.provideThirdParties(), localhost)
 	d.moveToLoopback()
 	d.password = strings.TrimSpace(d.run("cat mq/password", localhost))
 	for _, step := range steps[1:] {
 		d.take(step.block)
 	}
 	d.await("understudy backup show", func(output string) bool { return strings.HasPrefix(squeeze(output), "State running") })
+	return d
+}
+
+func TestADeclaredPairKeepsAConfirmedMessageThroughTheLossOfItsPrimary(t *testing.T) {
+	t.Parallel()
+	d := deploy(t)
+	steps := stepsOf(d.pages, declaredPair)
+	distribute, startNodes, check := steps[1].block, steps[2].block, steps[len(steps)-1].block
 	d.awaitMonitoring()
-	ch := d.connect()
+	ch := d.connect(2 * harness.Timeout)
 	d.rotateSecrets()
 	putQueue := d.startBalancer()
 	putQueue("orders")
@@ -143,13 +150,14 @@ func (d *declared) provideThirdParties() (flags string) {
 // moveToLoopback gives the written files the test's ports and directories. The longer delay keeps a
 // busy test host from causing a failover.
 func (d *declared) moveToLoopback() {
+	d.run("rm -rf written; cp -a mq written", localhost)
 	edit := func(name, host, defaults string) {
 		text, err := os.ReadFile(filepath.Join(d.dir, "mq", name))
 		must(d.t, err)
 		d.file(filepath.Join("mq", name), d.localize(strings.ReplaceAll(string(text), "0.0.0.0:", host+":")+defaults, host))
 	}
-	for _, node := range append(nodesOf(d.primary), nodesOf(d.standby)...) {
-		edit("hosts/"+loopbackOf(node)+"/understudy.yaml", loopbackOf(node), "link: :7500\nfailover-after: 10s\n")
+	for host := range strings.FieldsSeq(d.run("ls mq/hosts", localhost)) {
+		edit("hosts/"+host+"/understudy.yaml", host, "link: :7500\nfailover-after: 10s\n")
 	}
 	edit("sidecar/sidecar.env", "127.0.3.1", "UNDERSTUDY_LISTEN=127.0.0.1:5672\n")
 	edit("prometheus/prometheus.yml", localhost, "")
@@ -222,14 +230,14 @@ func (d *declared) startBalancer() (putQueue func(name string)) {
 	}
 }
 
-// connect opens the application's only channel. It has no code to reconnect.
-func (d *declared) connect() *amqp.Channel {
+// connect opens the application's only channel. It has no code to reconnect, and ends after a time.
+func (d *declared) connect(lifetime time.Duration) *amqp.Channel {
 	var conn *amqp.Connection
 	harness.Eventually(d.t, func(context.Context) (err error) {
 		conn, err = amqp.Dial("amqp://admin:" + d.password + "@" + localhost + ":" + d.ports["5672"])
 		return err
 	})
-	watchdog := time.AfterFunc(2*harness.Timeout, func() { _ = conn.CloseDeadline(time.Now()) })
+	watchdog := time.AfterFunc(lifetime, func() { _ = conn.CloseDeadline(time.Now()) })
 	d.t.Cleanup(func() {
 		watchdog.Stop()
 		_ = conn.CloseDeadline(time.Now())

@@ -54,15 +54,13 @@ func (a *Asker) Close() { a.web.CloseIdleConnections() }
 
 // Identity returns the part of a node's State that its settings give.
 func Identity(cfg *config.Config, client string) State {
-	sites, _ := cfg.DeclaredSites()
-	return State{Site: cfg.SiteName, Founder: sites[0].Name, Node: cfg.NodeID, Client: client}
+	return State{Site: cfg.SiteName, Founder: cfg.DeclaredSites()[0].Name, Node: cfg.NodeID, Client: client}
 }
 
-// Survey asks all nodes of the pair at once.
+// Survey asks all listed nodes at once.
 func (a *Asker) Survey(ctx context.Context, self State) *Survey {
-	sites, further := a.cfg.DeclaredSites()
-	s := &Survey{Self: self, First: a.cfg.NodeID == a.cfg.FirstMember(), Further: further}
-	for _, site := range sites {
+	s := &Survey{Self: self, First: a.cfg.NodeID == a.cfg.FirstMember()}
+	for _, site := range a.cfg.DeclaredSites() {
 		for _, address := range site.Addresses {
 			s.Answers = append(s.Answers, Answer{Address: address, Listed: site.Name, Err: errors.New("no answer")})
 		}
@@ -126,7 +124,7 @@ func (a *Asker) Invitation(ctx context.Context, address string) (string, error) 
 	defer cancel()
 	var answer api.Invitation
 	if err := a.call(ctx, http.MethodPost, address, pathInvite+"?site="+url.QueryEscape(a.cfg.SiteName), &answer); err != nil {
-		return "", fmt.Errorf("the primary's node at %s gives no invitation: %w", address, err)
+		return "", fmt.Errorf("the primary's node at %s does not admit this site: %w", address, err)
 	}
 	return answer.Invitation, nil
 }

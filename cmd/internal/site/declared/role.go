@@ -40,7 +40,6 @@ type Survey struct {
 	Self    State
 	First   bool // this node has the lowest id of the setting cluster
 	Answers []Answer
-	Further []string // the listed sites beyond the pair, which lack the secret and so cannot answer
 }
 
 // Action is the next step of a node that cannot start as it is.
@@ -68,7 +67,7 @@ func wait(format string, arguments ...any) Role {
 	return Role{Reason: fmt.Sprintf(format, arguments...)}
 }
 
-// of returns the answers of this node's site or of the other, without this node's own.
+// of returns the answers of this node's site or of the others, without this node's own.
 func (s *Survey) of(own bool, wanted func(Answer) bool) (list []Answer) {
 	for _, a := range s.Answers {
 		self := a.Err == nil && a.Site == s.Self.Site && a.Node == s.Self.Node && a.Client == s.Self.Client
@@ -115,15 +114,10 @@ func waitForOwnSite(missing []Answer) Role {
 }
 
 func waitForOtherSite(missing []Answer) Role {
+	site := missing[0].Listed
+	missing = slices.DeleteFunc(missing, func(a Answer) bool { return a.Listed != site })
 	return wait("these nodes of site %s have not answered whether they have data: %s. Start them. If that site is permanently lost, "+
-		"remove it from the setting sites", missing[0].Listed, describeMissing(missing))
-}
-
-// waitForFurtherSite is the role of a node that would otherwise make a new primary. A further site may have been promoted,
-// and could not fence a cluster with another id.
-func (s *Survey) waitForFurtherSite() Role {
-	return wait("site %s may have the data, or be the primary. Promote it, and make this site its standby with commands. If it is "+
-		"empty or permanently lost, remove it from the setting sites", s.Further[0])
+		"remove it from the setting sites", site, describeMissing(missing))
 }
 
 // mismatch describes settings on which the nodes disagree, or returns "". Without this check, two nodes could each take
@@ -178,7 +172,7 @@ func (s *Survey) RoleOfEmpty() Role {
 		h := holders[0]
 		remedy := fmt.Sprintf("set recover-from to %d@%s", h.Node, h.Cluster)
 		if len(s.of(false, hasData)) > 0 { // otherwise that node may have the only copy
-			remedy = "make the other site the primary and empty that node too, or else " + remedy
+			remedy = "make another site the primary and empty that node too, or else " + remedy
 		}
 		return wait("node %d of this site has data, but its cluster has no leader. Start its other nodes. If they are permanently lost, %s",
 			h.Node, remedy)
@@ -191,18 +185,19 @@ func (s *Survey) RoleOfEmpty() Role {
 		return wait("the first node of this site has yet to start its cluster")
 	}
 	if primaries := s.of(false, func(a Answer) bool { return a.Serves }); len(primaries) > 0 {
+		// Following the wrong one would make a standby that can take over with messages missing.
+		if i := slices.IndexFunc(primaries, func(a Answer) bool { return a.Cluster != primaries[0].Cluster }); i >= 0 {
+			return wait("both site %s and site %s serve clients. Run understudy problems there", primaries[0].Site, primaries[i].Site)
+		}
 		return Role{Action: Follow, Addresses: addressesOf(primaries)}
 	}
 	if holders := s.of(false, hasData); len(holders) > 0 {
-		return wait("site %s has data, but does not serve clients. Run understudy problems there. Unless a further site "+
+		return wait("site %s has data, but does not serve clients. Run understudy problems there. Unless another site "+
 			"serves, make it the primary", holders[0].Site)
 	}
 	// An unanswering site may be the primary. Founding a cluster would then make two.
 	if missing := s.missing(false); len(missing) > 0 {
 		return waitForOtherSite(missing)
-	}
-	if len(s.Further) > 0 {
-		return s.waitForFurtherSite()
 	}
 	if s.Self.Site != s.Self.Founder {
 		return wait("site %s has yet to start its cluster", s.Self.Founder)
@@ -235,8 +230,6 @@ func (s *Survey) RoleInRecovery(survivor uint64) Role {
 			"If its data is useless, empty its volumes instead", holders[0].Site)
 	case len(missing) > 0: // it may be the primary, however long it is silent
 		return waitForOtherSite(missing)
-	case len(s.Further) > 0:
-		return s.waitForFurtherSite()
 	case s.Self.Node != survivor:
 		return wait("node %d has yet to recover the cluster", survivor)
 	case len(s.missing(true)) > 0: // they may be a majority, and continue the former cluster beside the new one

@@ -30,9 +30,10 @@ func holding(s State) func(*Answer) {
 }
 
 // surveyBy returns the survey of a node such as "east1". The other arguments have the situations of each site's nodes.
-func surveyBy(self, east, west string) *Survey {
+func surveyBy(self string, sites ...string) *Survey {
 	s := &Survey{First: strings.HasSuffix(self, "1")}
-	for _, site := range [][2]string{{"east", east}, {"west", west}} {
+	for at, nodes := range sites {
+		site := [2]string{[]string{"east", "west", "south"}[at], nodes}
 		for i, situation := range strings.Fields(site[1]) {
 			name := fmt.Sprint(site[0], i+1)
 			a := Answer{State: State{Site: site[0], Founder: "east", Node: uint64(i + 1), Client: name}, Address: name, Listed: site[0]}
@@ -147,21 +148,24 @@ func TestNoAdviceEmptiesTheOnlyCopy(t *testing.T) {
 	}
 }
 
-func TestNoNewPrimaryIsMadeBesideAFurtherSite(t *testing.T) {
-	withNorth := func(east, west string) *Survey {
-		s := surveyBy("east1", east, west)
-		s.Further = []string{"north"}
-		return s
-	}
-	for name, role := range map[string]Role{
-		"founding": withNorth("empty", "empty").RoleOfEmpty(),
-		"recovery": withNorth("leaderless empty empty", "empty").RoleInRecovery(1),
-	} {
-		if role.Action != Wait || !strings.Contains(role.Reason, "site north may have the data") {
-			t.Errorf("%s: the role is %+v", name, role)
+func TestNoNewPrimaryIsMadeUnlessEverySiteIsEmpty(t *testing.T) {
+	for south := range situations {
+		founding := surveyBy("east1", "empty", "empty", south).RoleOfEmpty()
+		recovery := surveyBy("east1", "leaderless empty empty", "empty", south).RoleInRecovery(1)
+		isEmpty := south == "empty" || strings.HasPrefix(south, "node-")
+		if (founding.Action == Found) != isEmpty || (recovery.Action == Recover && !isEmpty && south != "other-site" && south != "reordered") {
+			t.Errorf("beside a third site that is %s, the roles are %+v and %+v", south, founding, recovery)
 		}
 	}
-	if role := withNorth("empty", "primary").RoleOfEmpty(); role.Action != Follow {
-		t.Errorf("beside a primary, the role is %+v", role)
+}
+
+func TestAnEmptySiteFollowsOnlyASinglePrimary(t *testing.T) {
+	if role := surveyBy("south1", "silent", "primary", "empty").RoleOfEmpty(); role.Action != Follow || role.Addresses[0] != "west1" {
+		t.Errorf("beside one primary, the role is %+v", role)
+	}
+	s := surveyBy("south1", "primary", "primary", "empty")
+	s.Answers[0].Cluster = "another"
+	if role := s.RoleOfEmpty(); role.Action != Wait {
+		t.Errorf("beside two primaries, the role is %+v", role)
 	}
 }

@@ -1,7 +1,6 @@
 package declared
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -104,46 +103,48 @@ func (s *Service) serves() error {
 	return errors.Join(s.o.Groups.ReadOnly(), s.o.Node.Ready())
 }
 
-// invite makes room for a new standby at the other site, all of whose nodes are empty, and invites it.
+// invite makes room for a new standby at another site, all of whose nodes are empty, and invites it.
 func (s *Service) invite(r *http.Request) (none api.Invitation, err error) {
-	ctx, site := r.Context(), r.URL.Query().Get("site")
-	sites, further := s.o.Config.DeclaredSites()
-	if site == s.o.Config.SiteName || !slices.ContainsFunc(sites, func(x config.Site) bool { return x.Name == site }) {
-		return none, errors.New("its setting sites does not have the caller's site as the other one")
+	ctx, others := r.Context(), s.o.Config.OtherSites()
+	at := slices.IndexFunc(others, func(x config.Site) bool { return x.Name == r.URL.Query().Get("site") })
+	if at < 0 {
+		return none, errors.New("its setting sites does not have the caller's site. Give all nodes the same, and restart them one at a time")
 	}
+	site := others[at]
 	if err := s.serves(); err != nil {
 		return none, err
 	}
-	if err := s.o.Site.MayReplace(site, further); err != nil {
+	if err := s.o.Site.MayReplace(site); err != nil {
 		return none, err
 	}
 	if former := s.awaitedFormer(site); former != "" {
 		return none, errors.New("its confirms wait for the former standby, which may have been promoted. Give this site its volumes " +
 			"back. If they are permanently lost, run at the primary: understudy standby forget --force " + safetext.ShellWord(former))
 	}
-	if err := s.removeFormer(ctx, site); err != nil {
+	if err := s.o.Site.ReplaceStandby(ctx, site, standby.Replacement{Forget: s.o.Forget, MayDisable: s.mayDisableFailover}); err != nil {
 		return none, err
 	}
 	s.o.Audit(audit.Event{
-		Event: "invitation", By: by, Principal: audit.Node, Peer: r.RemoteAddr, Text: "the empty site " + site,
+		Event: "invitation", By: by, Principal: audit.Node, Peer: r.RemoteAddr, Text: "the empty site " + site.Name,
 	})
-	return s.o.Pairing.Invite(ctx, api.NewInvitation{})
+	return s.o.Pairing.InviteSite(ctx, site.Name)
 }
 
 // awaitedFormer returns the name of a site's former standby if only the blocked confirms keep this cluster from diverging
 // from it, and otherwise "". An empty site may be a promoted one whose volumes are not mounted. A witness would know.
-func (s *Service) awaitedFormer(site string) string {
+func (s *Service) awaitedFormer(site config.Site) string {
 	witnessed := s.o.Site.Failover().Enabled() || s.o.Groups.Parameter(recordPrefix+failoverName) == replacing
 	if witnessed || !slices.ContainsFunc(s.o.Groups.Data(), s.mayBlock) {
 		return ""
 	}
-	sites := s.o.Site.Sites().Sites
-	for _, x := range sites {
-		if x.Source == s.o.Node.ClusterID() && cmp.Or(x.Name, site) == site {
+	sites := s.o.Site.Sites()
+	for _, x := range s.o.Site.ClustersAt(site) {
+		awaited := !sites.HasThirdSite() || slices.Contains([]string{sites.Successor, sites.Synchronous, sites.Required}, x.Cluster)
+		if x.Source == s.o.Node.ClusterID() && awaited {
 			return standby.ReaderName(x.Cluster)
 		}
 	}
-	if readers := slices.Sorted(maps.Keys(s.o.Site.StandbyPositions())); len(sites) == 0 && len(readers) > 0 {
+	if readers := slices.Sorted(maps.Keys(s.o.Site.StandbyPositions())); len(sites.Sites) == 0 && len(readers) > 0 {
 		return readers[0] // the stored data of an older release has no list of sites
 	}
 	return ""
@@ -156,19 +157,6 @@ func (s *Service) mayBlock(group uint64) bool {
 		blocks = slices.ContainsFunc(m.Confirms(), core.Confirm.Blocks)
 	})
 	return blocks && s.o.Groups.Link(group).Confirms != entry.GateOff
-}
-
-// removeFormer ends all waits for the other site's former cluster. Confirms, and the next promotion, would otherwise
-// depend on a standby that never returns.
-func (s *Service) removeFormer(ctx context.Context, site string) error {
-	reader, err := s.o.Site.ReplaceStandby(ctx, site, s.mayDisableFailover)
-	if err == nil && reader != "" {
-		err = s.o.Forget(ctx, reader)
-	}
-	if errors.As(err, new(api.NotFound)) { // no node has retained any log
-		return nil
-	}
-	return err
 }
 
 // mayDisableFailover returns nil once the setting failover is certain to be applied again for the new standby.

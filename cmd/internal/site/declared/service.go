@@ -21,6 +21,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
+	"github.com/understudy-mq/understudy/cmd/internal/site/roster"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -131,7 +132,7 @@ func Forget(ctx context.Context, set *groups.Set) error {
 // Tasks returns the tasks that apply the settings, and that look for a second primary.
 func (s *Service) Tasks() []task.Task {
 	apply := task.Task{Name: "declared protection", Interval: stepInterval, On: s.o.Groups.Changes(), Step: s.step}
-	return []task.Task{apply, s.watchTask(), {Name: "sites' secret", Interval: secretInterval, Step: s.compareSecrets}}
+	return []task.Task{apply, s.watchTask(), s.unpinTask(), {Name: "sites' secret", Interval: secretInterval, Step: s.compareSecrets}}
 }
 
 // Problems returns the settings that are not in force. Only a leader has any.
@@ -219,35 +220,50 @@ func (s *Service) checkSites() (found []api.Problem) {
 		why := fmt.Sprintf("It lists %d nodes, but the cluster has %d, of which %d vote.", len(listed), members, voters)
 		found = append(found, notInForce("cluster", why, remedy))
 	}
-	sites, _ := s.o.Config.DeclaredSites()
-	if len(sites) > 1 && s.serves() == nil && len(s.o.Pairing.Keyring().Sources()) == 0 && len(s.o.Site.StandbyPositions()) == 0 {
-		found = append(found, notInForce("sites", "The other site is not this cluster's standby.", remedy))
+	if name := s.missingSite(); name != "" && s.serves() == nil {
+		found = append(found, notInForce("sites", "Site "+name+" is not this cluster's standby.", remedy))
 	}
 	if strangers := *s.strangers.Load(); len(strangers) > 0 {
 		found = append(found, notInForce("sites-secret-file",
 			"The nodes at "+strings.Join(strangers, ", ")+" have another secret. A site that loses its data could not return.",
 			"Give all nodes the same file, and run at each site: understudy settings reload"))
 	}
-	if name := s.unlistedSite(); name != "" {
+	if site, ok := s.unlistedSite(); ok {
+		forget := "understudy standby forget "
+		if site.Cluster == s.o.Site.Sites().Required {
+			forget += "--force "
+		}
 		found = append(found, notInForce("sites",
-			"It lacks the site "+name+". If that site is promoted, emptied nodes can found a second primary beside it.",
-			"Give that site a site-name, and append it to the setting on all nodes. If it is gone, run understudy standby forget."))
+			"It lacks the site "+cmp.Or(site.Name, site.Cluster)+". If that site is promoted, emptied nodes can found a second primary beside it.",
+			"To keep that site, give it a site-name, and add it to the setting on all nodes. To remove it, stop its nodes for good, "+
+				"and run at the primary: "+forget+standby.ReaderName(site.Cluster)))
 	}
 	return found
 }
 
-// unlistedSite returns the name or the id of a site that replicates from or to this cluster, and that the setting sites lacks.
-func (s *Service) unlistedSite() string {
-	pair, names := s.o.Config.DeclaredSites()
-	for _, site := range pair {
-		names = append(names, site.Name)
+// missingSite returns the name of a listed site that this cluster does not know as a standby or a former primary, or "".
+func (s *Service) missingSite() string {
+	others := s.o.Config.OtherSites()
+	if len(others) == 1 && len(s.o.Pairing.Keyring().Sources())+len(s.o.Site.StandbyPositions()) > 0 { // it may be loading its snapshot
+		return ""
 	}
-	own, list := s.o.Node.ClusterID(), s.o.Site.Sites()
-	for _, x := range list.Sites {
-		replicates := x.Source == list.Primary || x.Cluster == list.Primary
-		if replicates && x.Cluster != own && !slices.Contains(names, x.Name) {
-			return cmp.Or(x.Name, x.Cluster)
+	for _, site := range others {
+		if len(s.o.Site.ClustersAt(site)) == 0 {
+			return site.Name
 		}
 	}
 	return ""
+}
+
+// unlistedSite returns a site that replicates from or to this cluster, and that the setting sites lacks.
+func (s *Service) unlistedSite() (roster.Site, bool) {
+	own, list := s.o.Node.ClusterID(), s.o.Site.Sites()
+	for _, x := range list.Sites {
+		replicates := x.Source == list.Primary || x.Cluster == list.Primary
+		isDeclared := slices.ContainsFunc(s.o.Config.DeclaredSites(), func(site config.Site) bool { return site.Name == x.Name })
+		if replicates && x.Cluster != own && !isDeclared {
+			return x, true
+		}
+	}
+	return roster.Site{}, false
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -15,7 +16,7 @@ import (
 // A primary that has paired with an empty site has revoked the keys of that site's former cluster, and cannot fence it
 // any more. If the former volumes return, that cluster must find out by itself that it was replaced.
 
-// watchInterval is the time between two questions of a primary without a standby to the other site.
+// watchInterval is the time between two questions of a primary without a standby to the other sites.
 const watchInterval = 500 * time.Millisecond
 
 // secretInterval is the time between two comparisons of the sites' secret.
@@ -44,7 +45,7 @@ func (s *Service) watch(ctx context.Context) error {
 		return nil
 	case s.serves() != nil:
 		return task.Again
-	case s.o.Site.HasConnectedStandbyAt(s.otherSite()): // a further site may follow a primary that was replaced
+	case len(s.absentSites()) == 0: // one standby is not enough: it may follow a primary that was replaced
 		return task.After(idleInterval)
 	}
 	own := Primary{s.o.Node.ClusterID(), s.o.Groups.Link(groups.System).Generation}
@@ -63,8 +64,8 @@ func (s *Service) watch(ctx context.Context) error {
 	return task.Again
 }
 
-// compareSecrets looks for nodes with another sites' secret. Replication uses pinned keys, so nothing else would notice
-// them before a site has lost its data.
+// compareSecrets looks for nodes with another sites' secret. A pair replicates with pinned keys, so nothing else would
+// notice them before a site has lost its data.
 func (s *Service) compareSecrets(ctx context.Context) error {
 	if s.o.Asker == nil {
 		return task.ErrDone
@@ -82,15 +83,27 @@ func (s *Service) compareSecrets(ctx context.Context) error {
 	return task.Again
 }
 
-// otherSite returns the name of the pair's other site, or "".
-func (s *Service) otherSite() string {
-	pair, _ := s.o.Config.DeclaredSites()
-	for _, site := range pair {
-		if site.Name != s.o.Config.SiteName {
-			return site.Name
+// absentSites returns the other listed sites that do not replicate from this cluster at present.
+func (s *Service) absentSites() []config.Site {
+	return slices.DeleteFunc(s.o.Config.OtherSites(), func(x config.Site) bool { return s.o.Site.HasConnectedStandbyAt(x.Name) })
+}
+
+// unpinTask returns the task that revokes the keys of a partner that has left the deployment. It could otherwise read all
+// data for ever, even after a rotation of the sites' secret.
+func (s *Service) unpinTask() task.Task {
+	return task.Task{Name: "keys of a removed site", Interval: idleInterval, Step: func(ctx context.Context) error {
+		if s.o.Asker == nil {
+			return task.ErrDone
 		}
-	}
-	return ""
+		partner := config.Site{Addresses: s.o.Pairing.Keyring().Sources()}
+		sites := s.o.Site.Sites()
+		isDeclared := slices.ContainsFunc(s.o.Config.OtherSites(), func(x config.Site) bool { return x.HasAny(partner.Addresses) })
+		isListed := len(sites.Sites) < 2 || partner.HasAny(sites.LinksBesides(s.o.Node.ClusterID()))
+		if len(partner.Addresses) == 0 || isDeclared || isListed || !s.o.Groups.Leads(groups.System) {
+			return nil
+		}
+		return s.o.Pairing.Revoke(ctx)
+	}}
 }
 
 // isOtherCluster reports whether the list of sites has a cluster other than this one. While the list is empty, the
@@ -104,7 +117,7 @@ func (s *Service) isOtherCluster(cluster string) bool {
 	return cluster != s.o.Node.ClusterID() && sites.Site(cluster).Cluster != ""
 }
 
-// successor returns a node of the other site whose data descends from the promotion of own's standby, or nil. That
+// successor returns a node of another site whose data descends from the promotion of own's standby, or nil. That
 // standby must still be in own's list of sites. A primary that has since taken another has confirmed messages of its
 // own, and an old volume of the other site must not stop it.
 func (s *Survey) successor(own Primary, isListed func(cluster string) bool) *Answer {

@@ -62,7 +62,7 @@ func (p *Port) WarnOfUnusedInvitation(log *slog.Logger) {
 
 // AcceptAlone redeems an invitation for a new standby whose only first member is this node. The node must be empty.
 func AcceptAlone(ctx context.Context, host platform.Host, dir *datadir.Dir, cfg config.Config, text string, log *slog.Logger) error {
-	k, err := Open(dir)
+	k, err := OpenFor(dir, &cfg)
 	if err != nil {
 		return err
 	}
@@ -127,7 +127,7 @@ func redeemAt(
 
 // ask presents the invitation to the primary's nodes that it lists, at most once to each.
 func ask(ctx context.Context, port *Port, v invitation, q redemption) (w welcome, err error) {
-	client := newClient(port.host, port.keys.clientTLS(func(key string) bool { return pinned(v.Nodes, key) }))
+	client := newClient(port.host, port.keys.clientTLSFor(func() []api.PairNode { return v.Nodes }))
 	defer client.CloseIdleConnections()
 	var reasons []string
 	all, foreign := addresses(v.Nodes), 0

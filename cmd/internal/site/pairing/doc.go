@@ -1,6 +1,6 @@
 // Package pairing connects two clusters without certificates or token files. The first site issues
 // an invitation, each node of the second site redeems it, and from then on the link ports of both
-// use mutual TLS with pinned keys.
+// use mutual TLS with pinned keys. Any number of sites also trust the keys that a shared Secret has signed.
 //
 // Guarantees: a node's private key never leaves its data directory. An invitation's secret is sent
 // only to a node whose key the invitation names, and only its SHA-256 is stored. An invitation

@@ -33,6 +33,9 @@ type issued struct {
 	// Cluster and Members describe the standby, once its first node has redeemed the invitation.
 	Cluster string   `json:"cluster,omitempty"`
 	Members []uint64 `json:"members,omitempty"`
+	// Site is the argument of InviteSite, and Guest is Cluster for a standby that has come beside the partner.
+	Site  string `json:"site,omitempty"`
+	Guest string `json:"guest,omitempty"`
 }
 
 // errPaired refuses a second partner. It would replace the first, which could then be promoted, and could not fence this cluster.
@@ -40,6 +43,25 @@ var errPaired = refuse("the primary is paired with another cluster. To replace t
 
 // Invite issues an invitation. Errors: api.Conflict, api.Unavailable.
 func (s *Service) Invite(ctx context.Context, n api.NewInvitation) (api.Invitation, error) {
+	return s.invite(ctx, n, "")
+}
+
+// InviteSite is Invite for a site that knows the sites' secret. It needs no pinned keys, so it may come beside a partner.
+func (s *Service) InviteSite(ctx context.Context, site string) (api.Invitation, error) {
+	return s.invite(ctx, api.NewInvitation{}, site)
+}
+
+// AdmittedAt returns the clusters that have redeemed a site's recent invitations.
+func (s *Service) AdmittedAt(site string) (clusters []string) {
+	for _, i := range s.read().Invitations {
+		if cluster := cmp.Or(i.Cluster, i.Guest); i.Site == site && cluster != "" {
+			clusters = append(clusters, cluster)
+		}
+	}
+	return clusters
+}
+
+func (s *Service) invite(ctx context.Context, n api.NewInvitation, site string) (api.Invitation, error) {
 	if err := s.o.Refusal(); err != nil { // the operator would empty the site that may have the newest data
 		return api.Invitation{}, api.Conflict{Err: err}
 	}
@@ -49,10 +71,10 @@ func (s *Service) Invite(ctx context.Context, n api.NewInvitation) (api.Invitati
 	valid := time.Duration(cmp.Or(n.ValidSeconds, time.Hour.Seconds()) * float64(time.Second))
 	v := invitation{Cluster: s.set.ClusterID(), Expires: s.set.Now(groups.System).Add(valid).UnixMilli(), Secret: rand.Text()}
 	err := s.change(ctx, func(r *register) error {
-		if len(r.Pair.Other.Nodes) > 0 {
+		if len(r.Pair.Other.Nodes) > 0 && site == "" {
 			return errPaired
 		}
-		r.issue(issued{ID: v.id(), Expires: v.Expires}, s.set.Now(groups.System))
+		r.issue(issued{ID: v.id(), Expires: v.Expires, Site: site}, s.set.Now(groups.System))
 		return nil
 	})
 	if errors.Is(err, errPaired) {
@@ -104,8 +126,8 @@ func (s *Service) Revoke(ctx context.Context) error {
 	}
 	err := s.change(ctx, func(r *register) error {
 		r.Invitations = nil
-		if other := r.Pair.Other; len(other.Nodes) > 0 {
-			r.Pair.Other = api.PairSite{Epoch: other.Epoch + 1, Nodes: []api.PairNode{}}
+		if len(r.Pair.Other.Nodes) > 0 {
+			r.Pair.Other = revoke(r.Pair.Other)
 		}
 		return nil
 	})
@@ -153,6 +175,10 @@ func (s *Service) redeem(w http.ResponseWriter, r *http.Request) {
 		now := s.set.Now(groups.System)
 		err = s.change(r.Context(), func(reg *register) (err error) {
 			answer, err = reg.redeem(q, peerKey(r.TLS), now)
+			if errors.Is(err, errPaired) && s.keys.secret.hasSigned(r.TLS) {
+				answer = reg.welcomeUnpinned(q, peerKey(r.TLS))
+				return nil
+			}
 			return err
 		})
 	}
@@ -199,8 +225,20 @@ func (r *register) redeem(q redemption, key string, now time.Time) (welcome, err
 	case !used:
 		i.Cluster = q.Cluster
 		i.Members = q.Members
-		*other = api.PairSite{Epoch: other.Epoch + 1, Invitation: id}
+		*other = api.PairSite{Epoch: other.Epoch + 1, Invitation: id, Revoked: other.Revoked}
 	}
 	other.Nodes = with(other.Nodes, api.PairNode{ID: q.Node, Key: key, Address: q.Address})
 	return welcome{Cluster: i.Cluster, Primary: r.Pair.Nodes, Standby: other.Nodes}, nil
+}
+
+// welcomeUnpinned answers a further site with a valid invitation. It gets the addresses of this site, and no keys, because
+// nothing would tell it when one is withdrawn.
+func (r *register) welcomeUnpinned(q redemption, key string) welcome {
+	id := invitation{Secret: q.Secret}.id()
+	r.Invitations[slices.IndexFunc(r.Invitations, func(i issued) bool { return i.ID == id })].Guest = q.Cluster
+	w := welcome{Cluster: q.Cluster, Standby: with(nil, api.PairNode{ID: q.Node, Key: key, Address: q.Address})}
+	for _, n := range r.Pair.Nodes {
+		w.Primary = append(w.Primary, api.PairNode{ID: n.ID, Address: n.Address})
+	}
+	return w
 }

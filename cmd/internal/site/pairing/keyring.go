@@ -2,6 +2,7 @@ package pairing
 
 import (
 	"bytes"
+	"crypto"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/startup"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
@@ -49,7 +51,7 @@ type Keyring struct {
 	dir  *datadir.Dir
 	mu   sync.Mutex // serializes writes
 	now  atomic.Pointer[stored]
-	cert atomic.Pointer[tls.Certificate] // nil until the node has a key
+	cert atomic.Pointer[tls.Certificate] // self-signed; nil until the node has a key
 
 	secret *Secret // nil without the setting sites
 }
@@ -71,20 +73,47 @@ func Open(dir *datadir.Dir) (*Keyring, error) {
 	return k, k.certify(s.Seed)
 }
 
-// certify wraps the key in a self-signed certificate. Only the key is ever checked.
+// OpenFor is Open for a node that has not started, and that may have the setting sites.
+func OpenFor(dir *datadir.Dir, cfg *config.Config) (*Keyring, error) {
+	k, err := Open(dir)
+	if err != nil || cfg.Sites == "" {
+		return k, err
+	}
+	texts, err := cfg.SitesSecrets()
+	if err == nil {
+		k.secret, err = NewSecret(texts)
+	}
+	return k, err
+}
+
 func (k *Keyring) certify(seed []byte) error {
 	key := ed25519.NewKeyFromSeed(seed)
+	cert, err := newCertificate(key, key)
+	k.cert.Store(cert)
+	return err
+}
+
+// newCertificate wraps a key in a certificate. Only the key and the signature are ever checked.
+func newCertificate(key, signer crypto.Signer) (*tls.Certificate, error) {
 	template := &x509.Certificate{Subject: pkix.Name{CommonName: serverName}, NotAfter: time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), signer)
 	if err != nil {
-		return fmt.Errorf("make the link certificate: %w", err)
+		return nil, fmt.Errorf("make the link certificate: %w", err)
 	}
 	leaf, err := x509.ParseCertificate(der)
 	if err != nil {
-		return fmt.Errorf("make the link certificate: %w", err)
+		return nil, fmt.Errorf("make the link certificate: %w", err)
 	}
-	k.cert.Store(&tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf})
-	return nil
+	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, nil
+}
+
+// certificate returns the node's certificate, signed by the sites' secret if it has one.
+func (k *Keyring) certificate() (*tls.Certificate, error) {
+	own := k.cert.Load()
+	if own == nil || k.secret == nil {
+		return own, nil
+	}
+	return k.secret.sign(own)
 }
 
 // update changes the file durably. The first call makes the node's key. change must replace the
@@ -147,11 +176,33 @@ func (k *Keyring) Paired() bool { return k.Pair().Other.Epoch > 0 }
 // Sources returns the link addresses of the other site.
 func (k *Keyring) Sources() []string { return addresses(k.Pair().Other.Nodes) }
 
-// Applies reports whether connections to the other cluster use the pinned keys. They do not if the
-// settings have a token or a CA for a --link-source that is not the paired site.
+// Applies reports whether connections to the other cluster use this node's key. They do not if the
+// settings have other credentials for a --link-source that is not the paired site.
 func (k *Keyring) Applies(p startup.Primary) bool {
+	if k.IsDeclared(p) {
+		return true
+	}
 	other := func(a string) bool { return slices.Contains(k.Sources(), a) }
 	return k.Paired() && (len(p.Addresses) == 0 || (p.TokenFile == "" && p.TLS.CA == "") || slices.ContainsFunc(p.Addresses, other))
+}
+
+// IsDeclared reports whether the sites' secret is this node's only credential, and so opens every other site.
+func (k *Keyring) IsDeclared(p startup.Primary) bool {
+	return k != nil && k.secret != nil && p.TokenFile == ""
+}
+
+// AddressesOf returns the link addresses of the cluster from which this one replicates, or has replicated. listed has them
+// by the list of sites, and may be empty. Among several sites, that cluster need not be the partner.
+func (k *Keyring) AddressesOf(p startup.Primary, listed []string) []string {
+	partner, configured := k.Sources(), p.Addresses
+	isPartner := len(configured) == 0 || slices.ContainsFunc(configured, func(a string) bool { return slices.Contains(partner, a) })
+	switch declared := k.IsDeclared(p); {
+	case declared && len(listed) > 0:
+		return listed
+	case declared && !isPartner, !k.Applies(p):
+		return configured
+	}
+	return partner
 }
 
 // StandbyID returns the id that was chosen for this cluster when it accepted an invitation. It is
@@ -163,9 +214,10 @@ func (k *Keyring) StandbyID() string {
 	return k.now.Load().Cluster
 }
 
-func (k *Keyring) trusts(key string) bool {
-	p := k.Pair()
-	return pinned(p.Nodes, key) || pinned(p.Other.Nodes, key)
+// trusts reports whether the other end of a connection has a pinned key, or one that the sites' secret has signed.
+func (k *Keyring) trusts(c *tls.ConnectionState) bool {
+	p, key := k.Pair(), peerKey(c)
+	return pinned(p.Nodes, key) || pinned(p.Other.Nodes, key) || (!slices.Contains(p.Other.Revoked, key) && k.secret.hasSigned(c))
 }
 
 // peerKey returns the public key that the TLS peer has proved to own, in the form in which it is
@@ -178,19 +230,24 @@ func peerKey(c *tls.ConnectionState) string {
 }
 
 // ErrUnpinned means that the server has presented a key that this node does not trust.
-var ErrUnpinned = errors.New("its key is not pinned: it does not belong to the paired cluster")
+var ErrUnpinned = errors.New("its key is not pinned: it does not belong to the paired cluster, or has another sites' secret")
 
 // ClientTLS returns the configuration for connections to a link port of either site.
 func (k *Keyring) ClientTLS() *tls.Config { return k.clientTLS(k.trusts) }
 
-func (k *Keyring) clientTLS(trusts func(key string) bool) *tls.Config {
+// clientTLSFor returns the configuration for connections to some nodes.
+func (k *Keyring) clientTLSFor(nodes func() []api.PairNode) *tls.Config {
+	return k.clientTLS(func(c *tls.ConnectionState) bool { return pinned(nodes(), peerKey(c)) })
+}
+
+func (k *Keyring) clientTLS(trusts func(*tls.ConnectionState) bool) *tls.Config {
 	return &tls.Config{
 		MinVersion:           tls.VersionTLS13,
 		ServerName:           serverName,
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return k.cert.Load(), nil },
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return k.certificate() },
 		InsecureSkipVerify:   true, // there is no CA: the key is checked below
 		VerifyConnection: func(c tls.ConnectionState) error {
-			if !trusts(peerKey(&c)) {
+			if !trusts(&c) {
 				return ErrUnpinned
 			}
 			return nil

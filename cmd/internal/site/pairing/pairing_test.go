@@ -168,7 +168,7 @@ func TestOnlyPinnedKeysPassOnASharedPortAndItsOtherCallersAreServedAsBefore(t *t
 		friend.pin(t, 1, server)
 		stranger.pin(t, 1, server)
 		cfg := config.Default()
-		configured := certificate.clientTLS(func(key string) bool { return key == certificate.key() })
+		configured := certificate.clientTLS(func(c *tls.ConnectionState) bool { return peerKey(c) == certificate.key() })
 		configured.ServerName = ""
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {

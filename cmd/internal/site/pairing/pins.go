@@ -12,6 +12,9 @@ import (
 // removed ones.
 const siteNodesMax = 2 * placement.NodesMax
 
+// revokedKept is the number of the former partners' keys that a site remembers.
+const revokedKept = placement.NodesMax
+
 // merge combines two versions of the paired sites' keys and addresses. The order of merges does not
 // matter, so the copies in group 0, in each node's file and at the other site converge.
 func merge(a, b api.Pair) api.Pair {
@@ -21,9 +24,23 @@ func merge(a, b api.Pair) api.Pair {
 	if a.Other.Epoch == b.Other.Epoch {
 		a.Other.Nodes = mergeNodes(a.Other.Nodes, b.Other.Nodes)
 	}
+	if a.Other.Epoch == b.Other.Epoch && slices.Compare(a.Other.Revoked, b.Other.Revoked) < 0 {
+		a.Other.Revoked = b.Other.Revoked
+	}
 	a.Nodes = mergeNodes(a.Nodes, b.Nodes)
 	a.Follows = a.Follows || b.Follows
 	return a
+}
+
+// revoke returns the successor of a partner whose keys are no longer trusted.
+func revoke(other api.PairSite) api.PairSite {
+	keys := slices.Clone(other.Revoked)
+	for _, n := range other.Nodes {
+		if n.Key != "" {
+			keys = append(keys, n.Key)
+		}
+	}
+	return api.PairSite{Epoch: other.Epoch + 1, Nodes: []api.PairNode{}, Revoked: keys[max(0, len(keys)-revokedKept):]}
 }
 
 // mergeNodes returns the newest entry of each node, by id. Beyond the limit, removed nodes are

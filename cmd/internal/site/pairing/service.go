@@ -99,7 +99,7 @@ func (s *Service) Guard(link http.Handler) http.Handler {
 		case r.URL.Path == pathRedeem:
 			s.redeem(w, r)
 		case !s.Trusted(r):
-			reply(w, nil, refuse("the caller's key is not pinned: it is not a member of the paired site, or the pairing has ended"))
+			s.turnAway(w, r)
 		case r.URL.Path == pathNodes:
 			s.exchanged(w, r)
 		case r.URL.Path == pathReport:
@@ -118,14 +118,24 @@ func (s *Service) Guard(link http.Handler) http.Handler {
 	})
 }
 
-// Trusted reports whether a request comes from a node of either site.
+// Trusted reports whether a request comes from a node of this site, of its partner, or of a site that knows the sites' secret.
 func (s *Service) Trusted(r *http.Request) bool {
-	key := peerKey(r.TLS)
-	if key == "" || !s.keys.hasKey() {
+	if peerKey(r.TLS) == "" || !s.keys.hasKey() {
 		return false
 	}
 	// The key may have been pinned a moment ago, through another node.
-	return s.keys.trusts(key) || (s.adopt() == nil && s.keys.trusts(key))
+	return s.keys.trusts(r.TLS) || (s.adopt() == nil && s.keys.trusts(r.TLS))
+}
+
+// turnAway answers a caller that is not trusted. A connection keeps the certificate with which it began, so it is closed.
+// After a rotation of the sites' secret, the caller's next connection then succeeds.
+func (s *Service) turnAway(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Connection", "close")
+	if s.keys.secret.hadSigned(r.TLS) {
+		reply(w, nil, errors.New("the sites' secret has changed since this connection began"))
+		return
+	}
+	reply(w, nil, refuse("the caller's key is not pinned: it is not a member of the paired site, or the pairing has ended"))
 }
 
 // read returns the cluster's replicated pairing state as this node has applied it.
@@ -230,14 +240,14 @@ func (s *Service) publish(ctx context.Context) error {
 }
 
 // Tasks returns the tasks that keep this node's keyring and the cluster's replicated pairing state
-// up to date. They pass the other site's link addresses to sources.
-func (s *Service) Tasks(sources func([]string)) []task.Task {
+// up to date. They call updated after each step.
+func (s *Service) Tasks(updated func()) []task.Task {
 	logged := ""
 	update := func(ctx context.Context) error {
 		err := s.adopt()
 		if err == nil && s.keys.hasKey() {
 			err = errors.Join(s.publish(ctx), s.addMembers(ctx))
-			sources(s.keys.Sources())
+			updated()
 		}
 		if err == nil {
 			logged = ""
@@ -280,11 +290,11 @@ func (s *Service) addMembers(ctx context.Context) error {
 // exchangeKeys sends this site's committed list of nodes to the other site and merges the answer,
 // until ctx ends. Every node does so, because the other site may not have pinned the leader yet.
 func (s *Service) exchangeKeys(ctx context.Context) {
-	client := newClient(s.o.Port.host, s.keys.clientTLS(func(key string) bool { return pinned(s.keys.Pair().Other.Nodes, key) }))
+	client := newClient(s.o.Port.host, s.keys.clientTLSFor(func() []api.PairNode { return s.keys.Pair().Other.Nodes }))
 	defer client.CloseIdleConnections()
 	for turn := 0; ctx.Err() == nil; task.Tick(ctx, exchangeInterval) {
 		other := s.keys.Pair().Other
-		all := addresses(other.Nodes)
+		all := addresses(slices.DeleteFunc(slices.Clone(other.Nodes), func(n api.PairNode) bool { return n.Key == "" }))
 		if len(all) == 0 {
 			continue
 		}

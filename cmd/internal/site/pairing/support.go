@@ -27,7 +27,7 @@ func (s *Service) FetchReport(ctx context.Context, node api.PairNode, profileSec
 	if node.Address == "" {
 		return report, errors.New("the node has not opened its link port")
 	}
-	client := newClient(s.o.Port.host, s.keys.clientTLS(func(key string) bool { return key == node.Key }))
+	client := newClient(s.o.Port.host, s.keys.clientTLSFor(func() []api.PairNode { return []api.PairNode{node} }))
 	client.Timeout = 0 // ctx limits the time
 	defer client.CloseIdleConnections()
 	err = post(ctx, client, node.Address, pathReport, reportRequest{profileSeconds}, func(body io.Reader) error {

@@ -27,8 +27,14 @@ import (
 // register is the key under which the system group stores the progress of a rejoin.
 const register = "rejoin"
 
-// pairAnew is the remedy for another site that cannot rejoin.
-const pairAnew = "To set up the other site anew, start its nodes with empty data directories and an invitation: understudy standby invite"
+// pairAnew returns the remedy for another site that cannot rejoin.
+func (s *Service) pairAnew() string {
+	const remedy = "To set up that site anew, start its nodes with empty data directories"
+	if s.o.Config.Sites != "" {
+		return remedy
+	}
+	return remedy + " and an invitation: understudy standby invite"
+}
 
 // progress is the promoted cluster's replicated record of a rejoin.
 type progress struct {
@@ -106,9 +112,10 @@ func (s *Service) Refusal() error {
 	case !s.promoted():
 		return api.Conflict{Err: errors.New("this cluster is not a promoted primary: send the command to the cluster that has taken over")}
 	case s.groups.Link(groups.System).Source == "":
-		return api.Conflict{Err: errors.New("this revived cluster does not know which cluster had replaced it. " + pairAnew)}
+		return api.Conflict{Err: errors.New("this revived cluster does not know which cluster had replaced it. " + s.pairAnew())}
 	case len(s.otherSite()) == 0:
-		return api.Conflict{Err: errors.New("the former primary's addresses are not known: set --link-source on this cluster's nodes. " + pairAnew)}
+		const unknown = "the former primary's addresses are not known: set --link-source on this cluster's nodes. "
+		return api.Conflict{Err: errors.New(unknown + s.pairAnew())}
 	}
 	return s.o.Refusal()
 }
@@ -186,7 +193,7 @@ func (s *Service) drive(ctx context.Context, d *driver) {
 		return
 	}
 	before, _ := json.Marshal(p)
-	p.Sources = union(p.Sources, s.links(ctx))
+	p.Sources = union(p.Sources, s.ownLinks(ctx))
 	o := s.newOffer(&p)
 	answers := s.send(ctx, union(s.otherSite(), p.Links), o)
 	if h := s.heartbeat.Swap(nil); h != nil && h.Standby == d.standby {
@@ -194,6 +201,10 @@ func (s *Service) drive(ctx context.Context, d *driver) {
 		d.step = h.Step
 	}
 	p.advance(answers, d, time.Now(), s.o.RepickAfter)
+	if a := p.stranger(answers); a != nil && p.State == api.RejoinWaiting {
+		p.Reason = fmt.Sprintf("%s belongs to cluster %.40s, which is not the former primary and cannot rejoin. %s",
+			a.address, a.Cluster, s.pairAnew())
+	}
 	if p.State == api.RejoinDone && !o.Lossless && s.groups.Link(groups.System).SwitchState != core.SwitchAccepted {
 		if ids := unexamined(answers); len(ids) > 0 {
 			d.surveys++
@@ -300,9 +311,6 @@ func (p *progress) advance(answers []answer, d *driver, now time.Time, repickAft
 		d.step = ""
 	}
 	p.State, p.Reason = p.summary(complete, blocked, silent, d.step)
-	if a := p.stranger(answers); a != nil && p.State == api.RejoinWaiting {
-		p.Reason = fmt.Sprintf("%s belongs to cluster %.40s, which is not the former primary and cannot rejoin. %s", a.address, a.Cluster, pairAnew)
-	}
 }
 
 // stranger returns the answer of an unrelated cluster, such as a restored one, or nil. It returns nil

@@ -84,7 +84,11 @@ func (s *Service) offerToFollow(ctx context.Context, sites *roster.List, own cor
 		q.primary = own.Source
 		q.generation = own.SourceGeneration
 	}
-	found, sources := s.findPrimary(ctx, q, union(s.otherSite(), sites.LinksBesides(cluster)))
+	addresses := union(s.otherSite(), sites.LinksBesides(cluster))
+	for _, site := range s.o.Config.OtherSites() { // this copy of the list may be older than a site
+		addresses = union(addresses, site.Addresses)
+	}
+	found, sources := s.findPrimary(ctx, q, addresses)
 	// The cluster that has replaced this one makes the offer itself.
 	if found == nil || found.Former == cluster {
 		return nil

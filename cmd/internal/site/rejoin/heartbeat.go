@@ -59,7 +59,7 @@ func ReportProgress(
 
 // sendHeartbeat calls every node of the primary, because any of them may lead.
 func sendHeartbeat(ctx context.Context, o Options, r *record, step string) (err error) {
-	if o.Keys, err = pairing.Open(o.Dir); err != nil {
+	if o.Keys, err = pairing.OpenFor(o.Dir, &o.Config); err != nil {
 		return err
 	}
 	s, err := newCaller(o)

@@ -71,17 +71,20 @@ func (s *Service) shareAddresses(peer.None) inherited {
 
 // inherit restarts a standby's node that has no primary, once it has learnt of one.
 func (s *Service) inherit(ctx context.Context) error {
-	cluster := s.o.Dir.Identity().ClusterID
+	cluster, declared := s.o.Dir.Identity().ClusterID, s.o.Keys.IsDeclared(s.o.Primary)
 	switch {
 	case len(s.o.Primary.Addresses) > 0:
 		return task.ErrDone
-	case !s.groups.IsStandby() || len(s.groups.Members()) <= 1:
+	case !s.groups.IsStandby() || (len(s.groups.Members()) <= 1 && !declared):
 		return nil
 	case cluster == "" || s.o.Ready() != nil: // the rest of the log may have a promotion
 		return task.Again
 	case !s.o.Keys.Pair().Follows || len(s.o.Keys.Sources()) == 0:
 		byNode, _ := inheritMethod.CallAll(ctx, s.groups.Peers(), s.groups.Members(), peer.None{}) // one answer is enough
 		answers := slices.Collect(maps.Values(byNode))
+		if declared { // the list of sites has the addresses
+			answers = append(answers, inherited{cluster, strings.Join(s.otherSite(), ",")})
+		}
 		at := slices.IndexFunc(answers, func(x inherited) bool { return x.Cluster == cluster && x.Addresses != "" })
 		if at < 0 {
 			return task.Again

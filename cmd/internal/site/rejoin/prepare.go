@@ -227,7 +227,7 @@ func (p *preparation) seed(ctx context.Context, former *datadir.Dir) error {
 	if _, err := p.dir.FS().Stat(p.dir.Path(standby.SeedFile)); err == nil {
 		return nil
 	}
-	keys, err := pairing.Open(p.dir)
+	keys, err := pairing.OpenFor(p.dir, p.cfg)
 	if err != nil {
 		return err
 	}

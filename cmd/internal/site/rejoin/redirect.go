@@ -48,7 +48,7 @@ func WatchPrimary(
 
 // redirect returns ErrRedirected once it has saved a new primary, and nil if the node needs none.
 func (r *record) redirect(ctx context.Context, o Options) (err error) {
-	if o.Keys, err = pairing.Open(o.Dir); err != nil {
+	if o.Keys, err = pairing.OpenFor(o.Dir, &o.Config); err != nil {
 		return err
 	}
 	s, err := newCaller(o)

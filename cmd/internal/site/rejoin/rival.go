@@ -20,8 +20,7 @@ func (s *Service) settleRivalry(ctx context.Context, o *offer) error {
 	case s.superseded() && s.groups.Fenced():
 		return nil
 	case asked && s.groups.IsStandby():
-		return errors.New("is a standby that cannot replicate from a revived cluster. " +
-			"Start its nodes with empty data directories and a new invitation: understudy standby invite")
+		return errors.New("is a standby that cannot replicate from a revived cluster. " + s.pairAnew())
 	case asked && o.Pair != "" && strings.HasPrefix(s.o.Pair(), o.Pair+"/"): // the sender has not read the witness yet
 		return errors.New("has claimed the active role since this cluster was revived. See `understudy problems`")
 	case asked && o.Generation.Over(own.Generation):

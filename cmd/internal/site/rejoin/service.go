@@ -186,10 +186,7 @@ func (s *Service) post(ctx context.Context, address, path string, request, respo
 
 // otherSite returns the link addresses of the other cluster, as far as this node knows them.
 func (s *Service) otherSite() []string {
-	if s.o.Keys.Applies(s.o.Primary) {
-		return s.o.Keys.Sources()
-	}
-	return s.o.Primary.Addresses
+	return s.o.Keys.AddressesOf(s.o.Primary, s.roster.Read().LinksOf(s.groups.Link(groups.System).Source))
 }
 
 // linkAddressMethod asks a member for its link address.

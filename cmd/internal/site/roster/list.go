@@ -96,6 +96,14 @@ func (l *List) HasFurther(name string) bool {
 	return slices.ContainsFunc(l.Sites, func(s Site) bool { return l.IsFurther(s.Cluster, name) })
 }
 
+// LinksOf returns the link addresses of a cluster, or else of the one that has taken over its data directories.
+func (l *List) LinksOf(cluster string) []string {
+	if i := slices.IndexFunc(l.Sites, func(s Site) bool { return slices.Contains(s.Formers, cluster) }); i >= 0 && l.index(cluster) < 0 {
+		return l.Sites[i].Links
+	}
+	return l.Site(cluster).Links
+}
+
 // Promotion returns the promotion that has replaced a primary.
 func (l *List) Promotion(former string, generation entry.Generation) (Promotion, bool) {
 	i := slices.IndexFunc(l.Promotions, func(p Promotion) bool { return p.Former == former && p.Generation == generation })
@@ -165,8 +173,11 @@ func (s *Site) replaces(old Site) bool {
 	if s.ReadOnly && !old.ReadOnly { // a token that may only read must not remove the successor
 		return false
 	}
-	otherName := s.Name != "" && old.Name != "" && s.Name != old.Name
-	return s.hasRoleOf(old) || s.rejoins(old) || (overlap(s.Links, old.Links) && !otherName)
+	return s.hasRoleOf(old) || s.rejoins(old) || (overlap(s.Links, old.Links) && !s.hasOtherName(old))
+}
+
+func (s *Site) hasOtherName(old Site) bool {
+	return s.Name != "" && old.Name != "" && s.Name != old.Name
 }
 
 // excludes reports whether old cannot run beside s. An address alone proves nothing, because two sites can use
@@ -177,7 +188,7 @@ func (s *Site) excludes(old Site) bool {
 
 // hasRoleOf reports whether the operator has given s the name of old, or its place in a pair.
 func (s *Site) hasRoleOf(old Site) bool {
-	return (s.Name != "" && s.Name == old.Name) || (s.Paired && old.Paired && s.Source == old.Source)
+	return (s.Name != "" && s.Name == old.Name) || (s.Paired && old.Paired && s.Source == old.Source && !s.hasOtherName(old))
 }
 
 // rejoins reports whether s has taken over the data directories of old.

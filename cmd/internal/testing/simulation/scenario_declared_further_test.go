@@ -10,8 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 )
 
-// startWithFurtherSite starts a described pair without backups, and adds a further standby as the manual says. For unlisted,
-// see Node.Unlisted.
+// startWithFurtherSite starts a described pair without backups, and adds a further standby that has a token in place of the
+// sites' secret. For unlisted, see Node.Unlisted.
 func startWithFurtherSite(w *World, mode string, unlisted bool) (d *description, primary, standby, far *Node) {
 	d = describe(w, 1, false)
 	d.change(func(c *config.Config) {
@@ -56,7 +56,7 @@ func TestEmptiedSitesFoundNoPrimaryBesideAFurtherSite(t *testing.T) {
 		d.wipe(primary, standby)
 		far.awaitSubmit(http.MethodPost, "/api/link/promote?force=true", "")
 		d.apply([]*Node{primary, standby})
-		w.Await("the founder waits", func() error { return primary.shows("/health/ready", false, "site c may have the data") })
+		w.Await("the founder waits", func() error { return primary.shows("/health/ready", false, "nodes of site c have not answered") })
 		d.wantAll(far.Site)
 	})
 }
@@ -72,7 +72,6 @@ func TestAnEmptySiteReleasesNoConfirmsThatWaitForAFurtherSite(t *testing.T) {
 		d.takeOver(far.Site)
 		stop := d.publish()
 		standby.Start()
-		d.giveUpStandby(primary.Site)
 		w.AwaitReadyOf(standby.Site)
 		time.Sleep(30 * time.Second)
 		stop()
@@ -106,12 +105,13 @@ func TestAFurtherSiteKeepsNoFormerPrimaryFromFencingItself(t *testing.T) {
 func TestAnEmptySiteWaitsBesideAFurtherOneThatThePrimaryHasNotListed(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		d, primary, standby, far := startWithFurtherSite(w, "", true)
+		readers := []string{far.Site.readerName(), standby.Site.readerName()}
 		far.Stop()
 		d.wipe(standby)
 		standby.Start()
-		w.Await("the empty site waits", func() error { return standby.shows("/health/ready", false, "Let that site connect") })
-		if holds := mustGet[api.Link](primary, "/api/link").Holds; len(holds) != 2 {
-			w.Errorf("the primary retains its log for %+v", holds)
+		w.Await("the empty site waits", func() error { return standby.shows("/health/ready", false, "cannot tell its standbys apart") })
+		for _, name := range readers {
+			primary.awaitText("/api/link", name)
 		}
 	})
 }

@@ -36,9 +36,13 @@ type description struct {
 
 // describe adds two sites that differ only in their names. It starts no node.
 func describe(w *World, nodes int, automatic bool) *description {
+	return describeSites(w, nodes, automatic, "a", "b")
+}
+
+func describeSites(w *World, nodes int, automatic bool, names ...string) *description {
 	d := &description{World: w, random: w.Random("description"), store: addBackupStore(w), since: map[string]time.Time{}}
 	var listed []string
-	for _, name := range []string{"a", "b"} {
+	for _, name := range names {
 		for _, address := range w.addSiteOfGroups(name, nodes, 1).LinkAddresses() {
 			listed = append(listed, name+"="+address)
 		}

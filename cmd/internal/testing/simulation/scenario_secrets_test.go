@@ -5,6 +5,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
 const (
@@ -13,8 +16,8 @@ const (
 )
 
 // startWithSecretFiles starts a described deployment in which each node has a file of its own for both shared secrets.
-func startWithSecretFiles(w *World) *description {
-	d := describe(w, 3, true)
+func startWithSecretFiles(w *World, sites ...string) *description {
+	d := describeSites(w, 3, true, sites...)
 	for _, n := range w.Nodes() {
 		n.Config.SitesSecretFile = d.realFile("secret", oldSecret)
 		n.Config.PeerSecretFile = n.Config.SitesSecretFile
@@ -38,7 +41,7 @@ func (d *description) reload(s *Site) {
 
 func TestSharedSecretsRotateUnderTrafficAndRestarts(t *testing.T) {
 	Run(t, 1, func(w *World) {
-		d := startWithSecretFiles(w)
+		d := startWithSecretFiles(w, "a", "b")
 		d.awaitProtection()
 		stop := sync.OnceFunc(d.publish())
 		w.Cleanup(stop)
@@ -67,7 +70,7 @@ func TestSharedSecretsRotateUnderTrafficAndRestarts(t *testing.T) {
 
 func TestTheStatusNamesASecretThatDiffers(t *testing.T) {
 	Run(t, 1, func(w *World) {
-		d := startWithSecretFiles(w)
+		d := startWithSecretFiles(w, "a", "b")
 		primary := d.awaitProtection()
 		standby := d.other(primary)
 		shows := func(s *Site, text string) {
@@ -86,5 +89,37 @@ func TestTheStatusNamesASecretThatDiffers(t *testing.T) {
 		d.install(primary.Nodes, newSecret)
 		d.reload(primary)
 		w.Await("no difference is left", d.inForce)
+	})
+}
+
+// A third site has no pinned keys, so its open connections have only the signature of the former secret.
+func TestTheSitesSecretRotatesWhileConfirmsWaitForAThirdSite(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		d := startWithSecretFiles(w, "a", "b", "c")
+		primary := d.awaitAllStandbys()
+		pair := mustGet[api.Pair](primary.contact(), "/api/link/pair")
+		unpinned := d.Sites[1]
+		if pair.Other.Nodes[0].Address == unpinned.LinkAddresses()[0] {
+			unpinned = d.Sites[2]
+		}
+		primary.ChooseSynchronous(primary, unpinned)
+		primary.awaitSynchronous(unpinned)
+		for _, secrets := range [][]string{{oldSecret, newSecret}, {newSecret, oldSecret}, {newSecret}} {
+			d.install(w.Nodes(), secrets...)
+			for _, s := range d.Sites {
+				d.reload(s)
+			}
+			for range 30 {
+				began := time.Now()
+				d.sendOne(primary.Nodes[0])
+				w.Must("replication stays synchronous", d.synchronous(primary.Nodes[0]))
+				if took := time.Since(began); took > 2*time.Second {
+					w.Errorf("a confirm took %v", took)
+				}
+				time.Sleep(300 * time.Millisecond)
+			}
+		}
+		w.AwaitStandbys(primary, d.besides(primary)...)
+		d.wantAll(primary)
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
@@ -19,7 +20,8 @@ const (
 	Reload  = "reload"
 	Restart = "restart"
 	Start   = "start"
-	Remove  = "remove"
+	Remove  = "remove" // a host of a site that stays
+	Stop    = "stop"   // a host of a site that is removed
 )
 
 // Change is how one directory for a host, a site or a client differs from the last write.
@@ -42,6 +44,10 @@ var fileActions = map[string]string{
 	"values.yaml": Restart, "sidecar.env": Restart, "prometheus.yml": Restart,
 }
 
+// nodeAddresses matches a sidecar's list of nodes. A running sidecar learns that from the nodes, and its restart would close
+// the application's connections.
+var nodeAddresses = regexp.MustCompile(`(?m)^UNDERSTUDY_TO=.*`)
+
 // changes compares the files with those on the disk.
 func (w *writer) changes() (all []Change) {
 	byTarget := map[string]*Change{}
@@ -59,6 +65,8 @@ func (w *writer) changes() (all []Change) {
 			c.Action = Start
 		case base == settingsFile:
 			c.addSettings(old, w.files[name])
+		case base == "sidecar.env" && bytes.Equal(nodeAddresses.ReplaceAll(old, nil), nodeAddresses.ReplaceAll(w.files[name], nil)):
+			c.add(base, Install)
 		case fileActions[base] != "":
 			c.add(base, fileActions[base])
 		default:
@@ -68,10 +76,7 @@ func (w *writer) changes() (all []Change) {
 	for _, target := range slices.Sorted(maps.Keys(byTarget)) {
 		all = append(all, *byTarget[target])
 	}
-	for _, target := range w.removed() {
-		all = append(all, Change{Target: target, Action: Remove, Names: []string{}})
-	}
-	return all
+	return append(all, w.removed()...)
 }
 
 func (c *Change) addSettings(oldText, newText []byte) {
@@ -91,15 +96,18 @@ func (c *Change) addSettings(oldText, newText []byte) {
 	}
 }
 
-// removed returns the directories of former hosts.
-func (w *writer) removed() (targets []string) {
-	for _, hosts := range w.record.Hosts {
-		for _, host := range hosts {
+// removed returns the changes of former hosts.
+func (w *writer) removed() (all []Change) {
+	for _, name := range slices.Sorted(maps.Keys(w.record.Hosts)) {
+		action := Stop
+		if slices.ContainsFunc(w.sites, func(s site) bool { return s.name == name }) {
+			action = Remove
+		}
+		for _, host := range w.record.Hosts[name] {
 			if dir := filepath.Join("hosts", host); checkHost(host) == nil && w.exists(dir) && !slices.Contains(w.targets, dir) {
-				targets = append(targets, dir)
+				all = append(all, Change{Target: dir, Action: action, Names: []string{}})
 			}
 		}
 	}
-	slices.Sort(targets)
-	return targets
+	return all
 }

@@ -149,9 +149,9 @@ func (d *Description) checkSite(s site) error {
 
 func (d *Description) checkProtection(sites int) error {
 	switch hasWitness := d.Witness != "" && d.Witness != None; {
-	case sites < 1 || sites > 2:
-		return errors.New("--site: a deployment has one or two sites, each with its hosts; docs/several-standbys.md adds further ones")
-	case sites == 2 && d.Witness == "":
+	case sites == 0:
+		return errors.New("--site: a deployment has at least one site, with its hosts")
+	case sites > 1 && d.Witness == "":
 		return errors.New("--witness is missing: name a store at a third location, or pass none for manual failover")
 	case !hasWitness && d.WitnessCA+d.WitnessToken != "":
 		return errors.New("--witness-ca and --witness-token-file need --witness")

@@ -228,7 +228,7 @@ func (f *file) decodeText(d *Description, key, value *yaml.Node) error {
 }
 
 // derivedSettings follow from the other keys. A node with other values would miss its cluster, or evade their checks.
-var derivedSettings = strings.Fields("node-id peer cluster site-name witness backup-to")
+var derivedSettings = strings.Fields("node-id peer cluster site-name sites witness backup-to")
 
 func (f *file) checkSettings(n *yaml.Node) error {
 	return f.each(n, func(key, _ *yaml.Node) error {

@@ -77,11 +77,13 @@ func TestFlagsKeepTheFilesCommentsAndSettings(t *testing.T) {
 
 func TestEachChangeNamesItsHostsAndItsAction(t *testing.T) {
 	for text, want := range map[string]string{
-		described + "hosts: {A2: {log-level: debug}}":                  "hosts/a2 reload [log-level]",
-		described + "hosts: {b1: {zone: x, log-level: debug}}":         "hosts/b1 restart [log-level zone]",
-		described + "settings: {trace: 1%}\nhosts: {a1: {trace: off}}": "hosts/a1 reload [trace]; hosts/a2 reload [trace]; hosts/a3",
-		strings.Replace(described, "a3", "a4", 1):                      "hosts/a4 start []; hosts/b1 restart [sites]; prometheus restart",
-		strings.Replace(described, "a1", "a4", 1):                      "sidecar restart [sidecar.env]; hosts/a1 remove []",
+		described + "hosts: {A2: {log-level: debug}}":                      "hosts/a2 reload [log-level]",
+		described + "hosts: {b1: {zone: x, log-level: debug}}":             "hosts/b1 restart [log-level zone]",
+		described + "settings: {trace: 1%}\nhosts: {a1: {trace: off}}":     "hosts/a1 reload [trace]; hosts/a2 reload [trace]; hosts/a3",
+		strings.Replace(described, "a3", "a4", 1):                          "hosts/a4 start []; hosts/b1 restart [sites]; prometheus restart",
+		strings.Replace(described, "a1", "a4", 1):                          "sidecar install [sidecar.env]; hosts/a1 remove []",
+		strings.Replace(described, "  west:", "  north: [c1]\n  west:", 1): "hosts/c1 start []",
+		described + "sidecars: [app]":                                      "sidecar restart [sidecar.env]",
 	} {
 		dir := t.TempDir()
 		rewrite(t, dir, described)
@@ -122,7 +124,7 @@ func TestABadFileNamesItsLineAndChangesNothing(t *testing.T) {
 		strings.Replace(described, ", a3", "", 1):          `line 3: site "east": two nodes`,
 		strings.Replace(described, "w:2379", "w", 1):       "line 6: witness",
 		strings.Replace(described, "backup-to", "#", 1):    "backup-to is missing",
-		"": "one or two sites",
+		"": "at least one site",
 	} {
 		describe(t, dir, text)
 		before := filesIn(t, dir)

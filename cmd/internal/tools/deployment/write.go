@@ -127,8 +127,8 @@ func (p *Plan) Write() error {
 	if err := w.save(append(text, '\n')); err != nil {
 		return err
 	}
-	for _, dir := range w.removed() { // so that no loop over the hosts copies secrets to them
-		from, to := filepath.Join(w.path, dir), filepath.Join(w.path, "removed", filepath.Base(dir))
+	for _, c := range w.removed() { // so that no loop over the hosts copies secrets to them
+		from, to := filepath.Join(w.path, c.Target), filepath.Join(w.path, "removed", filepath.Base(c.Target))
 		if err := errors.Join(os.MkdirAll(filepath.Dir(to), 0o700), os.RemoveAll(to), os.Rename(from, to)); err != nil {
 			return err
 		}

@@ -139,7 +139,6 @@ func TestWritingAgainRenewsAndAddsButKeepsSecretsAndIDs(t *testing.T) {
 
 func TestABadDescriptionWritesNothing(t *testing.T) {
 	for want, edit := range map[string]func(*Description){
-		"one or two sites":   func(d *Description) { d.Sites = append(d.Sites, "north=c1") },
 		"is not NAME=HOST":   func(d *Description) { d.Sites[1] = "b1,b2,b3" },
 		"given twice":        func(d *Description) { d.Sites[1] = "east=b1" },
 		"b1 is listed twice": func(d *Description) { d.Sites[1] = "west=b1,b2,B1" },

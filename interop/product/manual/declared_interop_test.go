@@ -1,0 +1,192 @@
+//go:build interop
+
+package manual
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+// lifecycle is an operator who only edits deployment.yaml, and does what the commands print.
+type lifecycle struct {
+	*declared
+	described string // the file, with the manual's addresses
+}
+
+func TestADeclaredDeploymentChangesUnnoticed(t *testing.T) {
+	l := &lifecycle{declared: deploy(t)}
+	l.described = strings.ReplaceAll(l.run("cat mq/deployment.yaml", localhost), "127.0.", "10.0.")
+	l.run("understudy queues add orders", localhost)
+	finish := l.startTraffic()
+
+	l.change("backup-to:", "settings:\n  log-level: info\nbackup-to:")
+	l.change("10.0.0.3]", "10.0.0.3, 10.0.0.4]", "10.0.1.3]\n", "10.0.1.3]\n  north: [10.0.4.1, 10.0.4.2, 10.0.4.3]\n")
+	l.awaitSites("east", "north", "west")
+
+	secrets := []string{"ca.crt", "peer-secret", "sites-secret", "backup.key"}
+	l.run("mkdir old; cd mq; cp "+strings.Join(secrets, " ")+" ../old", localhost)
+	const rotate = "rotate: {ca: %[1]s, peer-secret: %[1]s, sites-secret: %[1]s, backup-key: %[1]s}\n"
+	l.change("settings:", fmt.Sprintf(rotate, "add")+"settings:")
+	l.change(fmt.Sprintf(rotate, "add"), fmt.Sprintf(rotate, "use"))
+	l.change(fmt.Sprintf(rotate, "use"), "")
+	for _, name := range secrets {
+		l.run("if cmp -s mq/"+name+" old/"+name+"; then exit 1; fi", localhost)
+	}
+
+	l.startWitness(secondWitness)
+	l.change(firstWitness, secondWitness)
+	l.crash(firstWitness)
+
+	east := append(nodesOf(firstSite), firstSite+"4")
+	l.destroy(east...)
+	l.await("understudy standby status", func(output string) bool { return strings.HasPrefix(output, "protected") })
+	steps := stepsOf(l.pages, declaredPair)
+	l.take(steps[1].block)
+	l.takeOn(east, steps[2].block)
+	l.awaitSites("east", "north", "west")
+
+	l.change("  east: [10.0.0.1, 10.0.0.2, 10.0.0.3, 10.0.0.4]\n", "")
+	l.awaitSites("north", "west")
+	finish()
+}
+
+var (
+	changedHost  = regexp.MustCompile(`(?m)^  hosts/127(\S+) +(\w+)`)
+	printedStep  = regexp.MustCompile(`(?m)^(?:next|then): (.*)`)
+	advisedWords = regexp.MustCompile(`understudy standby forget (--force )?[\w-]+`)
+)
+
+// change replaces texts in the file, and follows the section on changes and the steps that the command prints.
+func (l *lifecycle) change(pairs ...string) {
+	edited := strings.NewReplacer(pairs...).Replace(l.described)
+	if edited == l.described {
+		l.t.Fatalf("%q changes nothing in\n%s", pairs, edited)
+	}
+	l.described = edited
+	l.run("cp -a written/. mq", localhost) // the command compares with the files that it has written
+	l.file("mq/deployment.yaml", l.localize(edited, localhost))
+	steps := stepsOf(l.pages, changes)
+	write, distribute, _ := strings.Cut(steps[1].block.text, "\n")
+	printed := l.run(write, localhost)
+	l.t.Log(printed)
+	l.moveToLoopback()
+	l.run(distribute+"\n. mq/operator.env", localhost)
+	hosts := map[string][]string{}
+	for _, found := range changedHost.FindAllStringSubmatch(printed, -1) {
+		hosts[found[2]] = append(hosts[found[2]], "10"+found[1])
+	}
+	running := slices.Concat(hosts["install"], hosts["reload"], hosts["restart"])
+	if regexp.MustCompile(`sidecar +restart`).MatchString(printed) {
+		l.t.Fatal("a restart of the sidecar would close the application's connection")
+	}
+	for _, found := range printedStep.FindAllStringSubmatch(printed, -1) {
+		switch step := found[1]; {
+		case strings.HasPrefix(step, "install them"):
+			l.takeOn(running, steps[2].block)
+			l.take(steps[3].block)
+		case strings.HasSuffix(step, "settings reload"):
+			for _, host := range running {
+				if strings.HasSuffix(host, ".1") {
+					l.run("understudy settings reload --admin-url https://"+host+":15672", localhost)
+				}
+			}
+		case strings.HasPrefix(step, "restart what"):
+			l.restart(hosts["restart"])
+		case strings.HasPrefix(step, "start what"):
+			l.takeOn(hosts["start"], stepsOf(l.pages, declaredPair)[2].block)
+		case strings.HasPrefix(step, "stop the nodes"):
+			l.followOn(hosts["stop"], "sh", "systemctl stop understudy")
+			l.await("understudy problems", func(output string) bool {
+				advice := advisedWords.FindString(output)
+				return advice != "" && strings.Contains(l.run(advice+" && echo forgotten || true", localhost), "forgotten")
+			})
+		case strings.Contains(step, "understudy failover"):
+			command := step[strings.Index(step, "understudy "):]
+			l.await(l.withOptions(command)+" && echo accepted", func(output string) bool { return strings.Contains(output, "accepted") })
+		}
+		l.wantSynchronous(found[1])
+	}
+	l.take(stepsOf(l.pages, declaredPair)[5].block)
+}
+
+// restart follows the section on restarts for each host.
+func (l *lifecycle) restart(hosts []string) {
+	steps := stepsOf(l.pages, "operate#restart-a-node")
+	for _, host := range hosts {
+		l.run("export UNDERSTUDY_ADMIN_URL=https://"+host+":15672\n"+steps[0].block.text, localhost)
+		l.followOn([]string{host}, "sh", "sudo systemctl restart understudy")
+		l.run(steps[1].block.text+". mq/operator.env", localhost)
+		l.wantSynchronous("the restart of " + host)
+	}
+}
+
+// wantSynchronous fails the test unless confirms wait for a standby right now.
+func (l *lifecycle) wantSynchronous(after string) {
+	l.t.Helper()
+	if modes := l.run("understudy standby mode --json", localhost); !strings.Contains(compact(modes), `"in_force":"sync"`) {
+		l.t.Fatalf("after '%s', the modes are %s", after, modes)
+	}
+}
+
+func compact(text string) string { return strings.Join(strings.Fields(text), "") }
+
+// awaitSites waits until the deployment has exactly these sites, and no problem.
+func (l *lifecycle) awaitSites(names ...string) {
+	l.t.Helper()
+	name := regexp.MustCompile(`"name":"(\w+)","role":"(?:primary|standby)"`)
+	l.await("understudy standby status --json", func(output string) bool {
+		var found []string
+		for _, m := range name.FindAllStringSubmatch(compact(output), -1) {
+			found = append(found, m[1])
+		}
+		slices.Sort(found)
+		return slices.Equal(found, names)
+	})
+	l.take(stepsOf(l.pages, declaredPair)[5].block)
+}
+
+// startTraffic starts an application without any code to reconnect, which receives each numbered message that it sends.
+func (l *lifecycle) startTraffic() (finish func()) {
+	ch := l.connect(30 * time.Minute)
+	deliveries, err := ch.Consume("orders", "", false, false, false, false, nil)
+	must(l.t, err)
+	roundTrip := func(body string) error {
+		confirm, err := ch.PublishWithDeferredConfirm("", "orders", true, false, amqp.Publishing{Body: []byte(body)})
+		if err != nil || !confirm.Wait() {
+			return fmt.Errorf("message %s is not confirmed (error: %v)", body, err)
+		}
+		got := <-deliveries
+		if string(got.Body) != body || got.Redelivered {
+			return fmt.Errorf("got the message %q (redelivered: %t), want %s", got.Body, got.Redelivered, body)
+		}
+		return got.Ack(false)
+	}
+	stop, ended := make(chan struct{}), make(chan error, 1)
+	go func() {
+		pace := time.NewTicker(50 * time.Millisecond)
+		defer pace.Stop()
+		for number := 1; ; number++ {
+			select {
+			case <-stop:
+				ended <- roundTrip("last")
+				return
+			case <-pace.C:
+			}
+			if err := roundTrip(strconv.Itoa(number)); err != nil {
+				ended <- err
+				return
+			}
+		}
+	}()
+	return func() {
+		close(stop)
+		must(l.t, <-ended)
+	}
+}
