@@ -31,12 +31,15 @@ func (s *Site) waitsForNoneBut(standby *Site) {
 func TestOtherSitesAreChosenWhileTheSuccessorIsCutOff(t *testing.T) {
 	runCases(t, map[string]bool{"it returns": true, "it is forgotten": false}, func(w *World, returns bool) {
 		a, b, c := threeSites(w)
-		a.blockWithout(b)
+		// Only a policy blocks. If the cluster's mode did, it could not be changed at all without site b.
+		a.ChooseSynchronous(a, b)
+		a.contact().mustSubmit(http.MethodPut, "/api/policies/%2F/p",
+			`{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync","link-on-loss":"block"}}`)
 		a.awaitSynchronous(b)
 		client := a.contact().openClient("")
 		client.declare("classic", "work")
 		heal := partition(w, Names(a.Nodes), Names(b.Nodes))
-		a.blockWithout(c)
+		a.ChooseSynchronous(a, c)
 		pending := client.send("work", "a job")
 		a.waitsForNoneBut(b)
 		if pending.Acked() {

@@ -82,7 +82,14 @@ func (n *Node) followsSite(primary *Site) error {
 func (s *Site) awaitSynchronous(wanted *Site) {
 	s.world.t.Helper()
 	cluster := mustGet[api.Link](wanted.contact(), "/api/link").Cluster
-	s.contact().awaitText("/api/link/modes", `"in_force":"sync","standby":"standby-`+cluster)
+	s.world.Await("confirms wait for site "+wanted.Name, func() error {
+		waits := func(m api.VhostMode) bool { return m.InForce == "sync" && m.Standby == "standby-"+cluster }
+		var modes []api.VhostMode
+		if err := s.world.Operator.Get(s.contact(), "/api/link/modes", &modes); err != nil || !slices.ContainsFunc(modes, waits) {
+			return errors.Join(err, fmt.Errorf("the modes are %+v", modes))
+		}
+		return nil
+	})
 	s.world.Await("site "+wanted.Name+" is the successor", func() error {
 		sites := mustGet[api.Link](wanted.contact(), "/api/link").Roster
 		if !slices.ContainsFunc(sites, func(x api.LinkSite) bool { return x.Cluster == cluster && x.Synchronous && x.Successor }) {
