@@ -46,7 +46,7 @@ func TestADeclaredDeploymentChangesUnnoticed(t *testing.T) {
 
 	east := append(nodesOf(firstSite), firstSite+"4")
 	l.destroy(east...)
-	l.await("understudy standby status", func(output string) bool { return strings.HasPrefix(output, "protected") })
+	l.await("understudy standby status", func(output string) bool { return strings.Contains(output, "\nprotected:") })
 	steps := stepsOf(l.pages, declaredPair)
 	l.take(steps[1].block)
 	l.takeOn(east, steps[2].block)

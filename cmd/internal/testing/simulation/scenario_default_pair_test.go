@@ -109,7 +109,7 @@ func TestAStandbyThatLacksOnlyTheNoticeStopsAChangeOfTheMode(t *testing.T) {
 		for range 5 {
 			time.Sleep(Between(w.Random("idle"), 5*time.Second, 6*time.Second))
 			heal := partition(w, []string{primary.Name}, []string{standby.Name})
-			primary.mustRefuse(http.MethodPut, "/api/global-parameters/"+api.ModeParameter, `{"value":{"link-confirm":"async"}}`, "would not learn")
+			primary.mustRefuse(http.MethodPut, modeParameterPath, `{"value":{"link-confirm":"async"}}`, "would not learn")
 			heal()
 		}
 	})
