@@ -404,9 +404,12 @@ func (m *Machine) refuseAs(h *channel, kind entry.Kind, code Code, text string, 
 		return
 	}
 	s := h.session
+	if m.sparesTransacted(h, kind) {
+		m.refuseTransacted(h, kind, text)
+		return
+	}
 	if s.leased() && s.recovers(kind) {
-		commits := kind == entry.KindDischarge || (kind == entry.KindTxCommit && m.has(feature.RefusedCommits))
-		m.diverge(s, text).Active = kind == entry.KindPublish || (commits && len(h.Pending) > 0)
+		m.diverge(s, text).Active = kind == entry.KindPublish || (kind == entry.KindDischarge && len(h.Pending) > 0)
 	}
 	if h.ignoresRefusal(kind) {
 		m.dropParts(h)

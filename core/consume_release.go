@@ -99,11 +99,12 @@ func (h *channelRow) codeTail(c *rowCoder) {
 		c.u64(&h.Answered)
 		c.str(&h.LastQueue)
 	}
-	if c.tail(len(h.Void) > 0 || h.Closed || h.KeptParts > 0) {
+	flagged := h.Closed || h.Spoilt || h.KeptParts > 0
+	if c.tail(len(h.Void) > 0 || flagged) {
 		h.codeVoid(c)
 	}
-	if c.tail(h.Closed || h.KeptParts > 0) {
-		c.boolean(&h.Closed)
+	if c.tail(flagged) {
+		c.booleans(&h.Closed, &h.Spoilt)
 	}
 	if c.tail(h.KeptParts > 0) {
 		c.u32(&h.KeptParts)

@@ -47,6 +47,7 @@ type exactChannel struct {
 	LastQueue string // the queue that was declared last
 	KeptParts uint32 // the first of Parts, which its client does not resend
 	Closed    bool   // its client has closed it, and it only keeps no-ack deliveries until their receipt
+	Spoilt    bool   // a resent command of its open transaction was refused, so that takes no further publish
 }
 
 func (m *Machine) noteDeclared(h *channel, name string) {

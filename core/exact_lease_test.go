@@ -180,6 +180,23 @@ func piecesAfterAResume(_ *testing.T, d *coretest.Driver) any {
 	return len(only(d.Batch(1, piece(), last), core.EffectReturned)[0].Parts)
 }
 
+func discardsOfAResentTransaction(_ *testing.T, d *coretest.Driver) any {
+	attached := d.Batch(1, attachLeased("e", 1, 0))[0]
+	r := entry.Ref{Session: attached.Session, Epoch: attached.Epoch, Channel: 1}
+	to := func(exchange string) entry.Command {
+		return &entry.Publish{Ref: r, Record: coretest.Record(exchange, "q", nil, "")}
+	}
+	effects := d.Batch(1, &entry.Advance{Ref: r, Number: 1, Recovering: true}, &entry.ChannelOpen{Ref: r}, &entry.TxSelect{Ref: r},
+		to(""), to("missing"), to(""), &entry.TxCommit{Ref: r})
+	discards := uint32(0)
+	for _, e := range effects {
+		if e.Command == entry.KindRedo && e.Active {
+			discards += max(e.Count, 1)
+		}
+	}
+	return discards
+}
+
 func leasedPopulation(noAck bool) population {
 	return population{fmt.Sprint("deliveries of a leased session with no-ack ", noAck), 130_000, 20_000, func(x *tenant, n int) {
 		quorumQueue(x, nil)
@@ -214,5 +231,16 @@ func TestASidecarsUnreportedNoAckDeliveriesReturnUnlessItsApplicationHasClosed(t
 		if ready, _, _ := d.Machine.Messages("/", "q", 0, 10); len(ready) != c.want {
 			t.Errorf("after %s, %d messages are ready, want %d", name, len(ready), c.want)
 		}
+	}
+}
+
+func TestATransactionWhoseResentResultWasRefusedAcknowledgesNoJob(t *testing.T) {
+	d := newLeasedSession(t)
+	d.Batch(1, publishTo("", "q", nil), &entry.Get{Ref: ref, Queue: "q"}, &entry.TxSelect{Ref: ref})
+	d.Batch(1, &entry.Redo{Ref: ref, Again: true}, publishTo("missing", "", nil), &entry.Redo{Ref: ref})
+	d.Batch(1, &entry.LeaseUpdate{Ref: ref, Credit: 1}) // its client has not heard of the refusal yet
+	d.Batch(1, &entry.Settle{Ref: ref, Outcome: entry.Accepted, First: 1, Last: 1}, &entry.TxCommit{Ref: ref})
+	if ready, _, _ := d.Machine.Messages("/", "q", 0, 10); len(ready) != 1 {
+		t.Errorf("%d jobs are ready, want 1", len(ready))
 	}
 }

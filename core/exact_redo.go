@@ -57,10 +57,11 @@ func (s *session) redoes() bool { return s.exact() && (s.transcript.Redoing || s
 
 // noteUnroutable ends a connection whose queue a promotion may have lost. Its application would otherwise get
 // confirms forever, and never declare that queue again.
-func (m *Machine) noteUnroutable(s *session) {
+func (m *Machine) noteUnroutable(s *session, p *publication) {
 	m.noteUndelivered(s)
 	if s.exact() && s.transcript.LostTopology {
-		m.diverge(s, "a standby was promoted without some queues or bindings, and a message is unroutable").Active = true
+		returns := m.has(feature.CountedResends) && m.returnable(p) && !s.repeats() // its node reports a return as a discard
+		m.diverge(s, "a standby was promoted without some queues or bindings, and a message is unroutable").Active = !returns
 	}
 }
 
@@ -85,13 +86,57 @@ func (m *Machine) spareNewer(s *session, routes []uint32, body uint64) []uint32 
 	return kept
 }
 
-// noteFullQueue records that a full queue has not taken a publish. The application takes a repeated publish for
+// noteFullQueue records that a full queue has not taken a publish. The application takes a resent publish for
 // stored, so its sidecar must learn of the loss, and stop the workers whose result the publish may be.
 func (m *Machine) noteFullQueue(s *session) {
 	m.noteUndelivered(s)
 	if s.repeats() {
 		m.diverge(s, "the promoted standby has rejected a message that the former primary had taken, because a queue is full").Active = true
+	} else if m.onlyResends(s) {
+		m.reportDiscards(s, 1, "a full queue has rejected a message")
 	}
+}
+
+// onlyResends reports whether no application will get the result of a session's current command. Its client then learns
+// of a lost publish only from reportDiscards.
+func (m *Machine) onlyResends(s *session) bool {
+	return s.leased() && (s.transcript.Again || s.transcript.Recovering) && m.has(feature.CountedResends)
+}
+
+// reportDiscards is diverge for a failure that has dropped a number of publishes, which may be 0.
+func (m *Machine) reportDiscards(s *session, publishes int, text string) {
+	e := m.diverge(s, text)
+	e.Active = publishes > 0
+	e.Count = uint32(publishes)
+}
+
+// sparesTransacted reports whether a refusal ends only a channel's open transaction. A failed channel would ignore the
+// resent publishes that follow, and nobody would count them.
+func (m *Machine) sparesTransacted(h *channel, kind entry.Kind) bool {
+	ofTransaction := kind == entry.KindPublish || kind == entry.KindSettle || kind == entry.KindTxCommit || kind == entry.KindDischarge
+	return h.Tx && ofTransaction && h.session.leased() && h.session.recovers(kind) && m.has(feature.CountedResends)
+}
+
+// refuseTransacted is refuse if sparesTransacted reports true.
+func (m *Machine) refuseTransacted(h *channel, kind entry.Kind, text string) {
+	switch kind {
+	case entry.KindPublish:
+		m.dropParts(h)
+		m.spoil(h, 1, text)
+	case entry.KindSettle:
+		m.spoil(h, 0, text)
+	default:
+		m.reportDiscards(h.session, len(h.Pending), text)
+		m.requeueTransaction(h)
+	}
+}
+
+// spoil discards the publishes of an open transaction, and a number of refused ones. Without Spoilt, its commit would store
+// the later ones alone.
+func (m *Machine) spoil(h *channel, refused int, text string) {
+	m.reportDiscards(h.session, len(h.Pending)+refused, text)
+	m.rollback(h)
+	h.Spoilt = true
 }
 
 // repeats reports whether a lost primary has applied the session's current command already.
@@ -110,7 +155,7 @@ func (m *Machine) noteUndelivered(s *session) {
 }
 
 // diverge tells a leased session's client that a command has failed which the application takes for done.
-// The caller sets the effect's Active if that has discarded a publish.
+// The caller sets the effect's Active if that has discarded a publish, and Count if there are several.
 func (m *Machine) diverge(s *session, text string) *Effect {
 	s.transcript.Diverged = true
 	e := m.emit(s, EffectStatus, 0)
@@ -264,6 +309,9 @@ func (m *Machine) settleVoid(h *channel, x *settlement) {
 // or the reverse.
 func (m *Machine) commitsPartly(h *channel) bool {
 	m.steps += len(h.Void)
+	if h.Spoilt {
+		return true
+	}
 	if slices.ContainsFunc(h.Void, func(x voidTags) bool { return x.Gathered }) {
 		return len(h.Pending) > 0
 	}
@@ -276,6 +324,14 @@ func (m *Machine) dropTransaction(h *channel) {
 		m.refuse(h, entry.KindTxCommit, CodePreconditionFailed, voidCommitText)
 		return
 	}
+	if s := h.session; s.transcript.Recovering && m.onlyResends(s) {
+		m.reportDiscards(s, len(h.Pending), voidCommitText)
+	}
+	m.requeueTransaction(h)
+}
+
+// requeueTransaction drops a transaction's publishes, and requeues the deliveries that it settles.
+func (m *Machine) requeueTransaction(h *channel) {
 	settlements := h.Settled
 	h.Settled = nil
 	h.commitVoid()

@@ -5,6 +5,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // The transcript of an exact session numbers its effects, and keeps them until the client has received them.
@@ -187,7 +188,7 @@ func (m *Machine) confirmExact(h *channel, kind EffectKind, queue string) (begun
 	h.Answered++
 	m.touchInline(h, &h.meta)
 	if s.mutes() {
-		if kind == EffectNacked {
+		if kind == EffectNacked && !m.has(feature.CountedResends) { // otherwise the cause of the nack has reported it
 			m.diverge(s, "the full queue '"+queue+"' has rejected a message").Active = true
 		}
 		return nil

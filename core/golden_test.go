@@ -147,7 +147,10 @@ func TestLeasesLookAsTheirFormatSays(t *testing.T) {
 	(&channelRow{exactChannel: exactChannel{Closed: true}}).codeTail(&closed)
 	kept := rowCoder{encoding: true}
 	(&channelRow{exactChannel: exactChannel{KeptParts: 300}}).codeTail(&kept)
-	golden.Check(t, "testdata/leases.golden", fmt.Sprintf("%svoid tags %x\nclosed %x\nkept pieces %x\n", &now, c.buf, closed.buf, kept.buf))
+	spoilt := rowCoder{encoding: true}
+	(&channelRow{exactChannel: exactChannel{Spoilt: true}}).codeTail(&spoilt)
+	fmt.Fprintf(&now, "void tags %x\nclosed %x\nkept pieces %x\nspoilt %x\n", c.buf, closed.buf, kept.buf, spoilt.buf)
+	golden.Check(t, "testdata/leases.golden", now.String())
 }
 
 func TestDelaysOfTheBrokerLookAsTheirFormatSays(t *testing.T) {
@@ -196,8 +199,9 @@ func TestRowsLookAsTheirFormatSays(t *testing.T) {
 			h.Void = nil             // TestLeasesLookAsTheirFormatSays covers it
 			h.Closed = false         // likewise
 			h.KeptParts = 0          // likewise
+			h.Spoilt = false         // likewise
 			fields = slices.DeleteFunc(fields, func(x rowField) bool {
-				return strings.HasPrefix(x.name, ".Void.") || x.name == ".Closed" || x.name == ".KeptParts"
+				return strings.HasPrefix(x.name, ".Void.") || x.name == ".Closed" || x.name == ".KeptParts" || x.name == ".Spoilt"
 			})
 		}
 		if x, ok := o.(*transcript); ok {

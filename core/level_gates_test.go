@@ -166,6 +166,7 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 	"number of replies to AttachExact":  func(_ *testing.T, d *coretest.Driver) any { return len(d.Batch(1, attachExact("e", 1, 0))) },
 	"number of replies to AttachLeased": func(_ *testing.T, d *coretest.Driver) any { return len(d.Batch(1, attachLeased("e", 1, 0))) },
 	"pieces after a resume":             piecesAfterAResume,
+	"discards of a resent transaction":  discardsOfAResentTransaction,
 	"the deployment's id": func(_ *testing.T, d *coretest.Driver) any {
 		d.Control(&entry.Parameter{Name: core.ParameterDeployment, Value: "id"})
 		return fmt.Sprintf("%q", d.Machine.Deployment())

@@ -245,7 +245,7 @@ func (m *Machine) unroutable(h *channel, p *publication, r *ready.Ref) (cause Tr
 		m.observer.unroutable(h.session.vhost, string(p.record.Exchange), returned)
 	}
 	h.session.vhost.countUnroutable(p, returned)
-	m.noteUnroutable(h.session)
+	m.noteUnroutable(h.session, p)
 	if !returned {
 		h.session.counters().Dropped++
 	} else {

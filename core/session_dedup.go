@@ -269,6 +269,9 @@ func (m *Machine) deduplicate(h *channel, p *publication) (proceed bool) {
 		m.counts.Duplicates++
 		m.confirm(h, EffectConfirmed, "")
 	case h.Confirm:
+		if m.onlyResends(h.session) {
+			m.reportDiscards(h.session, 1, tooOldText)
+		}
 		m.confirm(h, EffectNacked, "")
 	default:
 		m.refuse(h, entry.KindPublish, CodePreconditionFailed, tooOldText)

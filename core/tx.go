@@ -166,9 +166,14 @@ func (m *Machine) transaction(r *entry.Ref, kind entry.Kind) *channel {
 
 // gather keeps a routed publish until the commit.
 func (m *Machine) gather(h *channel, p *publication) {
+	if h.Spoilt {
+		m.live.removeParts(p.parts)
+		m.reportDiscards(h.session, 1, "an earlier command of the transaction was refused")
+		return
+	}
 	if p.hasNoDestination() {
 		h.session.vhost.countUnroutable(p, p.cmd.Mandatory)
-		m.noteUnroutable(h.session)
+		m.noteUnroutable(h.session, p)
 	}
 	if len(h.Pending) == txMax {
 		m.live.removeParts(p.parts)
@@ -183,6 +188,10 @@ func (m *Machine) gather(h *channel, p *publication) {
 	m.steps += stepsDecode + len(x.Routes) + x.Annotations.annotationData.steps()
 	if text := m.checkGathered(h); text != "" {
 		m.work.Refused++
+		if m.sparesTransacted(h, entry.KindPublish) { // refuse would count this publish twice
+			m.spoil(h, 0, text)
+			return
+		}
 		m.refuse(h, entry.KindPublish, CodePreconditionFailed, text)
 	}
 }
@@ -288,6 +297,7 @@ func (m *Machine) takeTransaction(h *channel) ([]pending, []settled) {
 	p, s := h.Pending, h.Settled
 	h.Pending = nil
 	h.Settled = nil
+	h.Spoilt = false
 	h.gathered = gathered{}
 	for i := range p {
 		h.session.pending -= int32(p[i].weight())

@@ -13,7 +13,7 @@ func (m *Machine) applyDischarge(x *entry.Discharge) {
 		return
 	}
 	settles, text := m.settles(h.session, x.Settled)
-	if text == "" && len(settles) > 0 && h.session.diverged() { // the results of these jobs may be missing
+	if text == "" && (h.Spoilt || (len(settles) > 0 && h.session.diverged())) { // the results of these jobs may be missing
 		text = voidCommitText
 	}
 	if text == "" {

@@ -26,6 +26,7 @@ type channel struct {
 	replies   replies
 	acked     uint64 // highest tag settled
 	content   assembly
+	skipped   skipped
 	publishAt uint64 // in an exact session, the offset of the last basic.publish; 0 unless in exactInput.begun
 
 	confirming  bool // confirm.select was sent
@@ -57,6 +58,10 @@ func (r *receiver) refuseChannel(number uint16, f *fault) {
 	r.takePieces(ch.number)
 	if r.tunnel != nil {
 		r.tunnel.dropMessage(number)
+	}
+	if r.exact != nil && f.id == wire.IDBasicPublish {
+		r.refuseMessage(ch, f)
+		return
 	}
 	r.closeChannel(number, f)
 	r.shared.gone.add(number)
@@ -96,6 +101,9 @@ func (r *receiver) channelFrame(f *wire.Frame) *fault {
 		return r.refusedChannelFrame(ch, f)
 	}
 	if r.mayWait(ch) && r.keepBack(ch, f) {
+		return nil
+	}
+	if ch.skipped.takes(f) {
 		return nil
 	}
 	switch f.Type {
@@ -177,6 +185,7 @@ func (r *receiver) shut(ch *channel) {
 	r.shared.failed.remove(ch.number)
 	r.shared.gone.add(ch.number)
 	ch.state = closed
+	ch.skipped = skipped{}
 	ch.lastQueue = ""
 	ch.acked = 0
 	ch.unnamed = false

@@ -195,7 +195,6 @@ func (r *receiver) restore(g *greeting) *exactOutput {
 	if x.redo != nil {
 		r.session.Do(&entry.Redo{Incomplete: g.Incomplete, Topology: uint32(out.memo.topology)})
 	}
-	out.countsReturns = g.Anonymous
 	out.attempt = g.Attempt
 	out.storedBefore = old.stored()
 	if old.early.to > g.Answered && !x.recovering {

@@ -49,17 +49,16 @@ type exactOutput struct {
 	takesNotes   bool   // a standby may lack the deliveries
 	note         exact.Note
 
-	recovering    bool
-	atOnce        bool
-	countsReturns bool       // the connection is the client's own, which reports unroutable messages
-	unmarked      int        // about the bytes of output since the last mark
-	told          exact.Mark // the last mark
-	toldAt        time.Time
-	toldMemo      connectionMemo
-	changed       []uint16 // the channels whose memos are outdated
-	unsent        uint64   // within a batch from a stream, the tag of its next delivery; otherwise 0
-	unsentOn      uint16   // the channel of that batch
-	scratch       []byte
+	recovering bool
+	atOnce     bool
+	unmarked   int        // about the bytes of output since the last mark
+	told       exact.Mark // the last mark
+	toldAt     time.Time
+	toldMemo   connectionMemo
+	changed    []uint16 // the channels whose memos are outdated
+	unsent     uint64   // within a batch from a stream, the tag of its next delivery; otherwise 0
+	unsentOn   uint16   // the channel of that batch
+	scratch    []byte
 
 	replicated   func() uint64 // returns the last entry that every standby has
 	unreplicated []storedAt
@@ -177,11 +176,11 @@ func (s *sender) exactEvent(e *session.Event) {
 		x.recovering = true // after an ignored refusal, a confirm could name the wrong publish
 		s.buf = exact.Append(s.buf, &exact.Notice{Of: exact.KindLost, Reason: "a resent request has failed: " + e.Text})
 		if e.Active {
-			s.buf = exact.Append(s.buf, &exact.Notice{Of: exact.KindDiscarded, Reason: e.Text})
+			s.tellDiscarded(max(e.Count, 1), e.Text)
 		}
 	case e.Command == entry.KindEcho && s.takeName(e):
-	case x.countsReturns && e.Kind == core.EffectReturned:
-		s.buf = exact.Append(s.buf, &exact.Notice{Of: exact.KindDiscarded, Reason: "the message has reached no queue"})
+	case x.recovering && e.Kind == core.EffectReturned: // no application will get the return
+		s.tellDiscarded(1, "the message has reached no queue")
 	case (!x.recovering || closes) && s.isNews(e):
 		s.exactFrames(e)
 		if x.takesNotes && (e.Kind == core.EffectDelivered || e.Kind == core.EffectGot) {
@@ -194,6 +193,12 @@ func (s *sender) exactEvent(e *session.Event) {
 		if !x.canRedo(e) {
 			x.memo.needed = x.Received
 		}
+	}
+}
+
+func (s *sender) tellDiscarded(publishes uint32, reason string) {
+	for range publishes {
+		s.buf = exact.Append(s.buf, &exact.Notice{Of: exact.KindDiscarded, Reason: reason})
 	}
 }
 

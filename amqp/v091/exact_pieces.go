@@ -146,3 +146,35 @@ func (r *receiver) hasPieces(channel uint16) bool {
 func errAmidPieces() *fault {
 	return refuse(core.CodeUnexpectedFrame, wire.IDBasicPublish, "a message of several frames follows the pieces of another")
 }
+
+// skipped is the state of a message that the node has refused in an exact session.
+type skipped struct {
+	content bool // its remaining frames are ignored
+	more    bool // a further piece will repeat its header
+}
+
+// refuseMessage refuses one publish, and leaves it to the state machine whether the channel fails. That keeps a channel with
+// resent input open, whose later publishes the node would otherwise drop uncounted.
+func (r *receiver) refuseMessage(ch *channel, f *fault) {
+	if !ch.skipped.more {
+		r.closeChannel(ch.number, f)
+	}
+	ch.skipped = skipped{content: true}
+}
+
+// takes reports whether a frame belongs to the refused message.
+func (x *skipped) takes(f *wire.Frame) bool {
+	if !x.content {
+		return false
+	}
+	switch frameMethod(f) {
+	case exact.NoteID:
+		return false
+	case exact.PieceID:
+		var p exact.Piece
+		*x = skipped{more: exact.DecodeArguments(f.Payload[4:], &p) && p.More}
+		return true
+	}
+	x.content = f.Type != wire.FrameMethod
+	return x.content
+}

@@ -77,7 +77,7 @@ func (r *receiver) tunnelFrame(f *wire.Frame) *fault {
 		r.shut(ch)
 	case ch.state == refused && id == wire.IDChannelOpen:
 		return refuse(core.CodeChannelError, id, "second 'channel.open' seen")
-	case ch.state == refused:
+	case ch.state == refused, ch.skipped.takes(f):
 	case f.Type == wire.FrameMethod:
 		return r.tunnelMethod(ch, f.Payload)
 	case f.Type == wire.FrameHeader:

@@ -474,6 +474,10 @@ const (
 	// Before: entry.KeepPieces is ignored, and a resume or a move drops the pieces of an exact session's incomplete message.
 	// After: they stay, so that its client need not hold a large message whole.
 	KeptPieces Gate = 8
+
+	// Before: a session that only resends is not told of a full queue, and a refusal in its transaction fails the channel.
+	// After: it is told of each publish that is not stored, and its later transactions still apply.
+	CountedResends Gate = 8
 )
 
 // The changes of feature level 8 that concern RabbitMQ's switches, and restores.
