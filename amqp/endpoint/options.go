@@ -143,8 +143,12 @@ type Options struct {
 	Tuning Tuning
 	// ReceivedTime gives AMQP 1.0 consumers the header message.HeaderReceived as an annotation.
 	ReceivedTime bool
-	// Gathered gets each change of the memory of a connection's incomplete AMQP 1.0 messages, on its reading goroutine. May be nil.
-	Gathered func(bytes int)
+	// Gathered gets the memory of a connection's incomplete AMQP 1.0 messages and their number, after each change. It runs
+	// on the reading goroutine, and may wait if the memory has grown. May be nil.
+	Gathered func(bytes, messages int)
+	// Linked gets the memory of a connection's AMQP 1.0 links before it grows and after it shrinks, on the reading goroutine.
+	// It reports false to refuse a further link. May be nil.
+	Linked func(bytes int) (fits bool)
 
 	MaxMessageBytes  uint64        // default 16 MiB
 	HandshakeTimeout time.Duration // from the protocol header to the attached session, excluding authentication; default 10 s

@@ -35,7 +35,9 @@ type frontEnd struct {
 	refusal error // of that session
 	conn    *endpoint.Conn
 
-	gathered int // the memory of its incomplete messages
+	gathered    int // the memory of its incomplete messages
+	interleaved int // the same if they are several, and otherwise 0
+	links       int // the memory of its links
 }
 
 // serveAMQP10 runs the connection of an application that has sent the header of AMQP 1.0.
@@ -128,13 +130,39 @@ func (x *frontEnd) run(d *dialog) {
 	})
 	x.app.ReadAhead = func() func() { return x.conn.ReadAhead(&a.s.shared.Input, a.s.shared.Window) }
 	x.app.Close = x.close
-	defer func() { x.gather(-x.gathered) }()
+	defer x.gather(0, 0)
+	defer x.link(0)
 	x.conn.Serve(func() {})
 }
 
-func (x *frontEnd) gather(bytes int) {
-	x.gathered += bytes
-	x.outer.s.shared.Input.Add(int64(bytes))
+// gather implements endpoint.Options.Gathered.
+func (x *frontEnd) gather(bytes, messages int) {
+	x.outer.s.shared.Input.Add(int64(bytes - x.gathered))
+	x.gathered = bytes
+	if messages < 2 {
+		bytes = 0
+	}
+	if bytes == x.interleaved {
+		return
+	}
+	grows := bytes > x.interleaved
+	if !grows && bytes > exact.InterleavedBytes { // one read can complete all messages, and no budget counts the tunnel's buffer
+		_ = x.session.Flush() // it never fails
+	}
+	x.interleaved = bytes
+	x.own.c.pass(state.Gathered{Bytes: bytes})
+	if grows {
+		x.own.c.await(func(status state.Status) bool { return !status.AwaitsTurn })
+	}
+}
+
+// link implements endpoint.Options.Linked.
+func (x *frontEnd) link(bytes int) (fits bool) {
+	if !x.outer.s.shared.AddLinks(int64(bytes - x.links)) {
+		return false
+	}
+	x.links = bytes
+	return true
 }
 
 // stop implements role. The stop of the connections that carry its sessions closes the front end.
@@ -158,6 +186,7 @@ func (x *frontEnd) options() *endpoint.Options {
 		Authenticate:    func(string, string, net.Addr) (string, error) { return node.User, nil }, // a node has checked the login
 		Attach:          x.attach,
 		Gathered:        x.gather,
+		Linked:          x.link,
 		Flow:            &x.app.Flow,
 		Tuning:          endpoint.Tuning{FrameMax: node.FrameMax, Heartbeat: time.Duration(node.HeartbeatSeconds) * time.Second},
 		ReceivedTime:    node.ReceivedTime,

@@ -4,6 +4,9 @@ package v10
 // and filters stay in memory for as long as their link does.
 const attachedBytesMax = 32 << 20
 
+// linkBytes is about the memory of a link in a sidecar, without its attach frame.
+const linkBytes = 3 << 10
+
 // linkName identifies a link within its connection.
 type linkName struct {
 	name      string
@@ -49,8 +52,17 @@ func (r *receiver) reserve(l *inLink, name string) *fault {
 	if r.attached.bytes+l.attachBytes > attachedBytesMax {
 		return refuse(limitExceeded, "the attach frames of a connection's links may total %d bytes: use shorter names and filters, or another connection", attachedBytesMax)
 	}
+	if !r.reportLinks(linkBytes + l.attachBytes) {
+		return refuse(limitExceeded, "the sidecar has no memory for a further link: detach some, or raise --memory-limit")
+	}
 	if l.channel = r.channels.take(name); l.channel == 0 {
+		r.reportLinks(0)
 		return refuse(limitExceeded, "a connection may have at most %d links: detach some, or use another connection", channelsMax)
 	}
 	return nil
+}
+
+// reportLinks passes the memory of the links, with so many further bytes, to endpoint.Options.Linked.
+func (r *receiver) reportLinks(further int) (fits bool) {
+	return r.opts.Linked == nil || r.opts.Linked(len(r.attached.byChannel)*linkBytes+r.attached.bytes+further)
 }

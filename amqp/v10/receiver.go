@@ -58,6 +58,7 @@ type receiver struct {
 	publishes    bool                    // the client has attached a link that publishes messages
 	withheld     []byte                  // a frame that has to wait, and all frames after it
 	gathered     int                     // octets of unfinished messages
+	gathering    int                     // their number
 	exchange     string                  // an exchange that was found to exist during this read burst
 	temporary    string                  // a temporary topic that was found to exist during this read burst
 	ended        map[uint16]uint32       // by channel, the links that have ended since the first transaction

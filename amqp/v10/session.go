@@ -155,6 +155,7 @@ func (r *receiver) dropLinks(s *inSession) {
 // channel number.
 func (r *receiver) drop(s *inSession, l *inLink) {
 	r.attached.remove(l)
+	r.reportLinks(0)
 	if a := &l.message; a.in != nil && a.pieces { // they stay on the transaction's channel
 		a.in.rollbackCause = "a link has been detached amid one of its messages"
 	}

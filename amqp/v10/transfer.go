@@ -7,6 +7,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/understudy-mq/understudy/amqp/convert"
+	"github.com/understudy-mq/understudy/amqp/internal/exact"
 	"github.com/understudy-mq/understudy/amqp/internal/frontend"
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -17,9 +18,6 @@ import (
 
 // gatheredMax bounds what the unfinished messages of one connection hold, in octets.
 const gatheredMax = 64 << 20
-
-// gatheredInSidecar is the memory from which a connection in a sidecar passes on pieces of any size.
-const gatheredInSidecar = 1 << 20
 
 // assembly is a message that comes in several frames.
 type assembly struct {
@@ -67,21 +65,26 @@ func (r *receiver) checkSize(l *inLink) *fault {
 }
 
 // account updates the connection's count of memory for an incomplete message.
-func (r *receiver) account(a *assembly) {
-	held := cap(a.rest) + len(a.sections)
-	r.gather(held - a.held)
-	a.held = held
-}
+func (r *receiver) account(a *assembly) { r.gather(a, cap(a.rest)+len(a.sections)) }
 
-func (r *receiver) gather(bytes int) {
-	r.gathered += bytes
-	if bytes != 0 && r.opts.Gathered != nil {
-		r.opts.Gathered(bytes)
+func (r *receiver) gather(a *assembly, held int) {
+	if held == a.held {
+		return
+	}
+	if a.held == 0 {
+		r.gathering++
+	} else if held == 0 {
+		r.gathering--
+	}
+	r.gathered += held - a.held
+	a.held = held
+	if r.opts.Gathered != nil {
+		r.opts.Gathered(r.gathered, r.gathering)
 	}
 }
 
 func (r *receiver) forget(a *assembly) {
-	r.gather(-a.held)
+	r.gather(a, 0)
 	if a.in != nil {
 		delete(a.in.incomplete, a)
 	}
@@ -259,7 +262,8 @@ func (r *receiver) submitPiece(l *inLink, piece []byte) *fault {
 // grow with the number of links. A transaction takes the pieces of only one message at a time.
 func (r *receiver) passEarly(l *inLink) *fault {
 	a := &l.message
-	if !r.remote || r.gathered < gatheredInSidecar || len(a.rest) <= len(a.sections) || a.in != nil || l.at.management || l.at.coordinator {
+	crowded := r.remote && r.gathering > 1 && r.gathered > exact.InterleavedBytes
+	if !crowded || len(a.rest) <= len(a.sections) || a.in != nil || l.at.management || l.at.coordinator {
 		return nil
 	}
 	if remote, channel := r.session.remoteOf(l.on()); !remote.TakesPieces(channel) {

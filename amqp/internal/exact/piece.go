@@ -15,6 +15,10 @@ const PieceID = wire.ID(class<<16 | uint32(KindPiece))
 // PieceBytes is the most data of a Piece.
 const PieceBytes = 512 << 10
 
+// InterleavedBytes is the memory from which a sidecar passes on the bodies of a connection's interleaved messages in pieces
+// of any size.
+const InterleavedBytes = 256 << 10
+
 // WholeBytesMax limits the incomplete messages that a sidecar holds for a session whose cluster takes no pieces. Nodes
 // allow a connection as much by default.
 const WholeBytesMax = 800 << 20

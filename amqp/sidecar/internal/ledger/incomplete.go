@@ -20,13 +20,13 @@ const refusedBytes = 128<<20 + 1
 type Sizes struct {
 	Large int // a larger body enters in pieces of at least Piece
 	Piece int
-	Held  int // if more of all bodies waits, any body enters in pieces
+	Held  int // if more of several bodies waits, any body enters in pieces
 	// A piece has at least so many times the size of the method and the header that it repeats.
 	PerHead int
 }
 
 // DefaultSizes cut only the messages that a node stores in pieces anyway, unless many wait together.
-var DefaultSizes = Sizes{Large: exact.PieceBytes, Piece: 64 << 10, Held: 1 << 20, PerHead: 1}
+var DefaultSizes = Sizes{Large: exact.PieceBytes, Piece: 64 << 10, Held: exact.InterleavedBytes, PerHead: 1}
 
 // message is a publish whose last frame has not arrived.
 type message struct {
@@ -158,7 +158,7 @@ func (l *Ledger) EndRead() {
 	for i := range l.incomplete {
 		held += l.incomplete[i].bytes
 	}
-	crowded := held > l.sizes.Held
+	crowded := held > l.sizes.Held && len(l.incomplete) > 1
 	held = 0
 	for i := range l.incomplete {
 		m := &l.incomplete[i]
@@ -192,9 +192,10 @@ func (m *message) own() {
 }
 
 // ShowHeaders lets the node check the messages whose bodies are late. Their application may be waiting for a refusal.
-func (l *Ledger) ShowHeaders() {
+// It stops once the log has window bytes beyond Read, because each header in the log is a second copy.
+func (l *Ledger) ShowHeaders(window uint64) {
 	for i := range l.incomplete {
-		if m := &l.incomplete[i]; !m.shown && l.mayCut(m) {
+		if m := &l.incomplete[i]; !m.shown && l.mayCut(m) && l.End-l.Read < window {
 			l.enterPiece(m, nil, 0, true)
 		}
 	}
@@ -212,6 +213,14 @@ func (l *Ledger) EndInput() (channels []uint16) {
 
 // Held returns the bytes of the incomplete messages that are outside the log.
 func (l *Ledger) Held() int { return l.held }
+
+// Interleaved returns Held if several messages are incomplete, and otherwise 0.
+func (l *Ledger) Interleaved() int {
+	if len(l.incomplete) > 1 {
+		return l.held
+	}
+	return 0
+}
 
 // Expected returns the bytes that the incomplete large messages still lack.
 func (l *Ledger) Expected() (bytes uint64) {

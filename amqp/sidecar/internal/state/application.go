@@ -49,6 +49,7 @@ func (e *Received) apply(s *Session) {
 	if limit := s.shared.Sizes.Whole; s.in.Held() > limit {
 		s.refuse(wire.ReplyResourceError, fmt.Sprintf("incomplete messages of this connection exceed %d bytes", limit))
 	}
+	s.interleaved.review(s)
 	s.claim.review(s)
 	if s.input == Flowing && s.isFull() {
 		s.setInput(Full)

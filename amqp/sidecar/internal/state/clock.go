@@ -45,7 +45,7 @@ func (e Tick) apply(s *Session) {
 	if s.overdue(s.claim.announcedAt, StalledAfter) && !s.claim.waits(s) && !s.input.Stopped() { // the message may be abandoned
 		s.claim.announced = 0
 	}
-	s.in.ShowHeaders()
+	s.in.ShowHeaders(uint64(s.shared.Window()))
 	if s.phase == Linked {
 		s.resent.tick(s.in.Stored)
 		s.trim()

@@ -19,6 +19,8 @@ const (
 	// A library that closes discards the automatically acknowledged messages that are under way. With the socket's buffer,
 	// this keeps them below the 4 MiB that Linux buffers for a direct connection.
 	autoAckCreditBytes = 2 << 20
+	// ownLinkBytes is the memory of AMQP 1.0's links that the process has beside its limit.
+	ownLinkBytes = 16 << 20
 	// StalledAfter is the time without any freed memory after which one wait for a large message's memory ends.
 	StalledAfter = 2 * time.Second
 )
@@ -56,6 +58,9 @@ type Shared struct {
 	Parting       atomic.Int64           // the sessions that still deliver the input of an application that may come back
 	Reached       atomic.Pointer[string] // for exact.Receipt; nil while the sidecar cannot tell
 
+	turns turns
+
+	links     atomic.Int64 // the memory of AMQP 1.0's links
 	consumers atomic.Int64 // the applications that have started a consumer
 	released  atomic.Int64 // the sessions whose input waits without their deliveries
 	claimed   atomic.Int64 // the sum of the claims, which share half of the limit
@@ -65,8 +70,17 @@ type Shared struct {
 // Used returns the bytes that all sessions buffer.
 func (m *Shared) Used() int64 { return m.Input.Load() + m.Output.Load() }
 
-// Full reports whether that is beyond the limit.
-func (m *Shared) Full() bool { return m.Used() > m.Limit }
+// Full reports whether that is beyond the limit. Many links leave less of it for the buffers.
+func (m *Shared) Full() bool { return m.Used()+max(m.links.Load()-ownLinkBytes, 0) > m.Limit }
+
+// AddLinks changes the memory of AMQP 1.0's links, unless it would outgrow the process. No wait could free that memory.
+func (m *Shared) AddLinks(bytes int64) (fits bool) {
+	if sum := m.links.Add(bytes); bytes > 0 && sum-ownLinkBytes-m.Limit/2 > m.Limit {
+		m.links.Add(-bytes)
+		return false
+	}
+	return true
+}
 
 // exhausted reports whether a further quarter is used too. Publishes that would otherwise be discarded may take that.
 func (m *Shared) exhausted() bool { return m.Used() > m.Limit+m.Limit/4 }
@@ -166,7 +180,7 @@ func (s *Session) isFull() bool {
 	case s.app == Listening && s.at.received-s.out.written >= sizes.UnreportedEffects:
 		return true
 	}
-	return s.claim.waits(s)
+	return s.claim.waits(s) || (s.interleaved.waits && s.interleaved.gathered == 0) // a front end waits by itself
 }
 
 // trim frees the input that no node can need again.

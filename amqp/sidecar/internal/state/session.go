@@ -75,6 +75,8 @@ type Session struct {
 	resent  resent
 	ending  ending
 
+	interleaved interleaved
+
 	inputChanged time.Time // when the input last stopped or flowed again
 	progressed   time.Time // when a node last read or stored input, or the link was made
 	outage       time.Time // since when the application has had no node; zero if it has one
@@ -124,7 +126,7 @@ func NewOwn(shared *Shared, id, seed string, p Peer, rescue bool) *Session {
 }
 
 // Event is something that has happened to a session. The events are in application.go, node.go, output.go, ending.go,
-// results.go and clock.go.
+// results.go, memory.go, interleaved.go and clock.go.
 type Event interface{ apply(*Session) }
 
 // Action is a set of things to do.
@@ -197,6 +199,7 @@ func (s *Session) Step(e Event, now time.Time) Actions {
 // review makes the changes that follow from any event.
 func (s *Session) review() {
 	s.results.follow(&s.shared.Results, &s.in)
+	s.interleaved.review(s)
 	s.claim.review(s)
 	if (s.input == Full && !s.isFull()) || (s.input == Held && !s.holds()) {
 		s.setInput(Flowing)
@@ -261,6 +264,7 @@ type Status struct {
 	Blocked      bool // the application has had the node's connection.blocked
 	Pieces       bool // the cluster takes exact.Piece
 	AwaitsMemory bool // a large message must not begin yet
+	AwaitsTurn   bool // interleaved messages must not grow yet
 }
 
 // Over reports whether nothing is left to do.
@@ -275,6 +279,7 @@ func (s *Session) Status() Status {
 		Opens: !h.Resumes && !h.Anonymous, Resumes: h.Resumes, Reopened: s.ending.reopened,
 		Unreplicated: in.HasUnreplicated(), AtRisk: in.HasUnreplicated() || s.ending.reopened || (h.Anonymous && h.Recovering),
 		Writing: s.out.writing, Blocked: s.out.blocked, Pieces: in.Pieces, AwaitsMemory: s.claim.waits(s),
+		AwaitsTurn: s.interleaved.waits,
 	}
 }
 

@@ -128,6 +128,8 @@ var testedElsewhere = map[string]string{
 	"exact sessions of a user":                        "core TestAUserHasALimitedNumberOfKeptSessions",
 	"input and deliveries that a sidecar":             "cmd/internal/testing/sidecartest TestALossBeyondTheMemoryLimitIsReported",
 	"partly received messages of a connection in a":   "amqp/sidecar/internal/state TestAnApplicationHearsOfTheLimitOfWholeMessages",
+	"properties of interleaved messages":              "cmd/internal/testing/sidecartest TestInterleavedMessagesBeyondTheLimitCloseOneConnection",
+	"memory limit from which a sidecar":               "cmd/internal/testing/sidecartest TestTheLinksOfAllConnectionsShareTheMemoryLimit",
 	"confirmed messages that the Go helper":           "session/resume TestPublisherRemembersWithinBounds",
 }
 

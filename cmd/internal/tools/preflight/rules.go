@@ -18,6 +18,7 @@ type rule struct {
 var rules = []rule{
 	{"unfinalized", "a feature level below", unfinalized},
 	{"old-sidecars", "sidecars of 0.6.0", cannotSee("the versions of your sidecars and libraries")},
+	{"small-sidecars", "sidecars with a `--memory-limit`", cannotSee("the flags of your sidecars")},
 	{"deleted-users", "scripts that delete a user", cannotSee("your scripts")},
 	{"last-administrator", "the only administrator", cannotSee("your scripts")},
 	{"unreadable-subscriptions", "may no longer read", cannotSee("the permissions of your MQTT subscriptions")},
