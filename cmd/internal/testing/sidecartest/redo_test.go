@@ -253,6 +253,26 @@ func TestNoResentMethodRemovesWhatTheNewPrimaryHasConfirmed(t *testing.T) {
 	}
 }
 
+func TestACommitFailsIfItsJobWasPublishedInTheLostPart(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.addStandby(false)
+		publisher, worker := s.application().declare("jobs", "results"), s.application().transacted()
+		var job amqp.Delivery
+		s.loseTail(func() {
+			publisher.publish("jobs", 0, 1)
+			publisher.wantOpen()
+			job = worker.take("jobs")
+		}, func() {})
+		worker.publish("results", 0, 1)
+		s.must(job.Ack(false))
+		if err := worker.TxCommit(); !strings.Contains(fmt.Sprint(err), "(406)") {
+			s.Errorf("the commit returns %v", err)
+		}
+		s.wantNumbers("jobs", 0, 1)
+		s.wantNumbers("results", 0, 0)
+	})
+}
+
 func TestAJobStaysIfItsResultWasDroppedAtTheMemoryLimit(t *testing.T) {
 	withSite(t, func(s *site) {
 		s.addStandby(false)

@@ -133,9 +133,14 @@ func (a *accounting) emptyQueue(random *rand.Rand) {
 func (a *accounting) moveVhost(*rand.Rand) {
 	var v api.Vhost
 	a.world.Await("the vhost's group is known", func() error { return a.world.Operator.Get(a.nodes[0], "/api/vhosts/%2F", &v) })
+	if slices.ContainsFunc(a.nodes, func(n *Node) bool { return n.isLowOn("disk") }) {
+		a.moveMayFail = []string{"the disk has no room"}
+	} else if v.Move == nil || v.Move.Step != api.VhostMoveFailed { // a refused request leaves the last failure listed
+		a.moveMayFail = nil
+	}
 	err := a.nodes[0].submit(http.MethodPost, vhostMovePath("%2F"), fmt.Sprintf(`{"to_group":%d}`, v.Group%2+1))
 	a.world.Eventf("the request for a move returns %v", err) // it is refused while the standby is away
-	a.world.Check(vhostMovesEnded)
+	a.world.Check(func(w *World) error { return w.movesEnded(a.moveMayFail...) })
 }
 
 func (a *accounting) restartNode(random *rand.Rand) {

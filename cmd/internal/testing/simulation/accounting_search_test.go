@@ -31,6 +31,7 @@ type accounting struct {
 	nodes         []*Node      // those that serve clients
 	pair          *linkedSites // nil without a standby
 	consumerLogin atomic.Pointer[string]
+	moveMayFail   []string // the further causes for which the last move may have failed
 }
 
 func TestEveryCopyOfAMessageIsAccountedFor(t *testing.T) {

@@ -26,7 +26,6 @@ func RaiseAlarm(w *World, random *rand.Rand) (end func()) {
 	duration := Between(random, time.Second, noticeTime)
 	s := &shortage{resource: Pick(random, []string{"memory", "disk"}), until: w.elapsed() + duration}
 	w.Eventf("%v have a %s alarm for %v", Names(nodes), s.resource, duration)
-	w.diskAlarms = w.diskAlarms || s.resource == "disk"
 	for _, n := range nodes {
 		n.shortage.Store(s)
 	}

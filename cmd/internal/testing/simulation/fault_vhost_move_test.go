@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -51,14 +52,18 @@ func SlowlyMoveVhost(w *World, random *rand.Rand) (end func()) {
 }
 
 // vhostMovesEnded is the check that no vhost is still moving, and that a move has failed only if a
-// group had no quorum, the standby was unavailable, or a disk had no room.
-func vhostMovesEnded(w *World) error {
+// group had no quorum or the standby was unavailable.
+func vhostMovesEnded(w *World) error { return w.movesEnded() }
+
+// movesEnded is vhostMovesEnded with further causes for which a move may have failed.
+func (w *World) movesEnded(causes ...string) error {
+	causes = append(causes, "quorum", "standby")
 	var vhosts []api.Vhost
 	err := w.Operator.Get(primaryNodes(w)[0], "/api/vhosts", &vhosts)
 	for _, v := range vhosts {
 		failed := v.Move != nil && v.Move.Step == api.VhostMoveFailed
 		names := func(cause string) bool { return strings.Contains(v.Move.Reason, cause) }
-		if v.Move.Running() || (failed && !names("quorum") && !names("standby") && !(w.diskAlarms && names("the disk has no room"))) {
+		if v.Move.Running() || (failed && !slices.ContainsFunc(causes, names)) {
 			return fmt.Errorf("/%s has the move %+v", v.Name, v.Move)
 		}
 	}

@@ -150,7 +150,8 @@ func (w *World) hasRole(n *Node, primary *Site, cluster string) error {
 
 // pairMustServe reports whether the faults leave a pair enough to serve its clients. The primary
 // needs a quorum in all groups. With automatic failover, one node of every such quorum must also
-// have the witness, or else the standby must have its quorums and reach the primary.
+// have the witness, or else the standby must have its quorums and reach the primary. After `failover disable`
+// the pair stays synchronous, so only the standby will do.
 func (w *World) pairMustServe() bool {
 	primary, _, err := w.FindPrimary()
 	if err != nil || w.switching.Load() {

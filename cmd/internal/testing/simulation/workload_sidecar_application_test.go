@@ -41,6 +41,7 @@ type program struct {
 	seesOnlyConfirms bool // once its channel is set up
 	connectsOften    bool
 	declares         bool // each burst has a new exchange
+	commitsJobs      bool // its transactions acknowledge deliveries
 
 	*amqp.Channel
 	conn         *amqp.Connection

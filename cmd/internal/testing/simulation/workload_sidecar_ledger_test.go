@@ -271,7 +271,8 @@ func (c connectionEnd) isExplainedBy(x loss) bool {
 		return false
 	}
 	cannotResume := why.Code == amqp.ConnectionForced && strings.Contains(why.Reason, "promoted")
-	cannotCommit := why.Code == amqp.PreconditionFailed && strings.Contains(why.Reason, "a failover has requeued or lost")
+	lostJob := why.Code == amqp.PreconditionFailed && strings.Contains(why.Reason, "a failover has requeued or lost")
+	cannotCommit := lostJob && c.program.commitsJobs // a commit-ok would promise the result of a job that runs again
 	if !cannotResume && !cannotCommit {
 		return false
 	}

@@ -25,6 +25,7 @@ func SidecarChain(w *World) Clients {
 		commit := func() error { return nil }
 		if transacted {
 			commit = p.TxCommit
+			p.commitsJobs = true
 			if err := p.Tx(); err != nil {
 				return err
 			}

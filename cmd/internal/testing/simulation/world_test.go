@@ -56,7 +56,6 @@ type World struct {
 	dnsDelay   atomic.Int64         // the time.Duration that the nodes' lookups take
 	losses     []loss
 	vhostsMove bool     // vhosts may move, so clients may need any group
-	diskAlarms bool     // some node has had a disk alarm
 	sendBuffer int      // of the nodes' connections, in bytes; 0 is the network's default
 	wiretap    *wiretap // nil unless the nodes' writes to clients are recorded
 	cleanups   []func()
