@@ -89,5 +89,5 @@ func (n *Node) unappliedSettings() []api.Problem {
 func (n *Node) restoreAsDeclared(ctx context.Context, clients []string) (takesOver bool, err error) {
 	err = errors.Join(declared.Forget(ctx, n.groups), n.site.Failover().ClaimFromHosts(ctx, clients))
 	claims := n.cfg.Witness == "" || n.site.Failover().State().Claims
-	return claims && len(clients) > 0 && declared.LastSites(n.groups) == n.cfg.Sites, err
+	return claims && len(clients) > 0 && declared.RanHere(n.groups, &n.cfg), err
 }

@@ -121,8 +121,22 @@ func record(ctx context.Context, set *groups.Set, name, digest string) error {
 	return set.Commit(ctx, groups.System, entry.Append(nil, &entry.Parameter{Name: recordPrefix + name, Value: digest}), stored)
 }
 
-// LastSites returns the value of the setting sites with which the cluster last served. Backups have it too.
-func LastSites(set *groups.Set) string { return set.Parameter(recordPrefix + sitesName) }
+// lastSites returns the value of the setting sites with which the cluster last served. Backups have it too.
+func lastSites(set *groups.Set) string { return set.Parameter(recordPrefix + sitesName) }
+
+// RanHere reports whether a restored cluster's deployment had this node's hosts. Otherwise it may be a copy.
+func RanHere(set *groups.Set, cfg *config.Config) bool { return listsNode(lastSites(set), cfg) }
+
+// listsNode allows for sites that name their own nodes by internal addresses, as in the chart. The value of another
+// site then differs, but has the address that this node advertises.
+func listsNode(sites string, cfg *config.Config) bool {
+	isListed := func(s config.Site) bool {
+		return s.Name == cfg.SiteName && slices.Contains(s.Addresses, cfg.LinkAdvertise)
+	}
+	var last config.Config
+	last.Sites = sites
+	return sites == cfg.Sites || slices.ContainsFunc(last.DeclaredSites(), isListed)
+}
 
 // Forget makes a restored cluster apply all settings again, because a restore turns failover off.
 func Forget(ctx context.Context, set *groups.Set) error {
@@ -148,7 +162,7 @@ func (s *Service) step(ctx context.Context) error {
 	if declares {
 		found = s.checkSites()
 	}
-	if sites := s.o.Config.Sites; declares && s.serves() == nil && LastSites(s.o.Groups) != sites {
+	if sites := s.o.Config.Sites; declares && s.serves() == nil && lastSites(s.o.Groups) != sites {
 		_ = record(ctx, s.o.Groups, sitesName, sites) // the next step repeats it
 	}
 	for _, x := range s.settings() {
