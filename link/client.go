@@ -76,7 +76,7 @@ func newClient(host platform.Host, tokenFile string, secure *tls.Config, dial di
 	}
 	c.http = &http.Client{Transport: &http.Transport{
 		DialContext:           dial,
-		TLSClientConfig:       secure,
+		TLSClientConfig:       markingUntrusted(secure),
 		TLSHandshakeTimeout:   dialTimeout,
 		MaxIdleConnsPerHost:   64,
 		IdleConnTimeout:       idleTimeout,

@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"net/http"
 
@@ -31,7 +32,7 @@ func (l *Link) ProbeFence(ctx context.Context) error {
 		if r := (*refusal)(nil); errors.As(err, &r) && r.status == http.StatusConflict {
 			return nil
 		}
-		if failure == nil || isRefusal(err) {
+		if failure == nil || isRefusal(err) || (isUntrusted(err) && !isRefusal(failure)) {
 			failure = err
 		}
 	}
@@ -46,6 +47,28 @@ func isRefusal(err error) bool {
 	return err != nil && remedy(err) != ""
 }
 
+// untrusted is the error for a node whose certificate this one does not accept. That node runs, and may serve clients.
+type untrusted struct{ error }
+
+func (u untrusted) Unwrap() error { return u.error }
+
+func isUntrusted(err error) bool { return errors.As(err, new(untrusted)) }
+
+// markingUntrusted returns a configuration whose own check of the server fails with untrusted.
+func markingUntrusted(secure *tls.Config) *tls.Config {
+	if secure == nil || secure.VerifyConnection == nil {
+		return secure
+	}
+	marking := secure.Clone()
+	marking.VerifyConnection = func(c tls.ConnectionState) error {
+		if err := secure.VerifyConnection(c); err != nil {
+			return untrusted{err}
+		}
+		return nil
+	}
+	return marking
+}
+
 func isRejection(err error) bool {
 	r := (*refusal)(nil)
 	return errors.As(err, &r) && (r.status == http.StatusUnauthorized || r.status == http.StatusForbidden)
@@ -54,5 +77,5 @@ func isRejection(err error) bool {
 // PrimaryAnswers reports whether a node answers now at an address of the primary, if only with a refusal.
 func (l *Link) PrimaryAnswers(ctx context.Context) bool {
 	err := l.ProbeFence(ctx)
-	return err == nil || isRefusal(err)
+	return err == nil || isRefusal(err) || isUntrusted(err)
 }

@@ -96,8 +96,8 @@ var nextSteps = []struct {
 	{replacesWitness, "for the new witness, run: understudy failover disable"},
 	{takes(deployment.Reload), "run at each site: understudy settings reload"},
 	{takes(deployment.Restart), "restart what is marked so, and the nodes one at a time, as in docs/operate.md"},
-	{replacesWitness, "unless failover is now manual, run: understudy failover enable"},
 	{takes(deployment.Start), "start what is new, as in docs/declared.md"},
+	{replacesWitness, "if automatic failover stays off, run the command that this names: understudy problems"},
 	{takes(deployment.Remove), "retire the nodes of the removed hosts, as in docs/operate.md"},
 	{takes(deployment.Stop), "stop the nodes of the removed site for good, and run the command that this names: understudy problems"},
 }

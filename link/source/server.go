@@ -296,7 +296,7 @@ const RoleStandby = "standby"
 // Reasons for refusing a standby or backup.
 const (
 	ReasonSelf    = "the source is the standby itself"
-	ReasonStandby = "this cluster is a standby itself: point --link-source at its primary"
+	ReasonStandby = "this cluster is a standby itself: replicate from its primary"
 	reasonJoining = "this node has not received its cluster's state yet: try again, or use another node"
 )
 

@@ -41,8 +41,9 @@ type declaredStart struct {
 	asker  *declared.Asker
 	admin  *waitingPort
 
-	reason string
-	logged time.Time
+	reason  string
+	failure string // the last reason that came from a failed step
+	logged  time.Time
 }
 
 // askSites returns once the node can start. Only an empty node gets a verdict.
@@ -84,7 +85,8 @@ func findRole(ctx context.Context, o Options) (role declared.Role, err error) {
 			return role, err
 		}
 		if failure.error != nil {
-			d.explain(failure.Error())
+			d.failure = failure.Error()
+			d.explain(d.failure)
 			if !task.Sleep(ctx, failurePause) {
 				return role, d.stopped()
 			}
@@ -114,6 +116,13 @@ func (d *declaredStart) explain(reason string) {
 	if reason != d.reason || time.Since(d.logged) > reasonLogged {
 		d.reason, d.logged = reason, time.Now()
 		d.o.Logger.Info("the node waits for its role", "reason", reason)
+	}
+}
+
+// explainStep is explain for a short step. It does not hide the remedy for that step's last failure.
+func (d *declaredStart) explainStep(reason string) {
+	if d.failure == "" || d.reason != d.failure {
+		d.explain(reason)
 	}
 }
 
@@ -265,7 +274,7 @@ func (d *declaredStart) begin(ctx context.Context, role declared.Role, survey *d
 // isCalled reports whether a cluster calls this node's peer port. Its members with data may be nodes that have joined
 // later, and that the settings do not list. The start then joins them.
 func (d *declaredStart) isCalled(ctx context.Context) (called bool) {
-	d.explain("it checks whether nodes that the settings do not list have a cluster")
+	d.explainStep("it checks whether nodes that the settings do not list have a cluster")
 	_ = d.inDirectory(func(dir *datadir.Dir) error { // the start reports any fault
 		n := &Node{o: d.o, cfg: d.o.Config, dir: dir, log: d.o.Logger}
 		n.plan = startup.Alone(n.cfg.NodeID, n.cfg.Peer, n.cfg.Groups)
@@ -281,7 +290,7 @@ func (d *declaredStart) isCalled(ctx context.Context) (called bool) {
 
 // redeem pairs this node with the primary.
 func (d *declaredStart) redeem(ctx context.Context, addresses []string) error {
-	d.explain("it asks the primary for an invitation")
+	d.explainStep("it asks the primary to admit this site")
 	invitation, err := d.asker.Invitation(ctx, addresses[rand.IntN(len(addresses))])
 	if err != nil {
 		return err

@@ -58,9 +58,8 @@ func TestADeclaredDeploymentChangesUnnoticed(t *testing.T) {
 }
 
 var (
-	changedHost  = regexp.MustCompile(`(?m)^  hosts/127(\S+) +(\w+)`)
-	printedStep  = regexp.MustCompile(`(?m)^(?:next|then): (.*)`)
-	advisedWords = regexp.MustCompile(`understudy standby forget (--force )?[\w-]+`)
+	changedHost = regexp.MustCompile(`(?m)^  hosts/127(\S+) +(\w+)`)
+	printedStep = regexp.MustCompile(`(?m)^(?:next|then): (.*)`)
 )
 
 // change replaces texts in the file, and follows the section on changes and the steps that the command prints.
@@ -103,17 +102,23 @@ func (l *lifecycle) change(pairs ...string) {
 			l.takeOn(hosts["start"], stepsOf(l.pages, declaredPair)[2].block)
 		case strings.HasPrefix(step, "stop the nodes"):
 			l.followOn(hosts["stop"], "sh", "systemctl stop understudy")
-			l.await("understudy problems", func(output string) bool {
-				advice := advisedWords.FindString(output)
-				return advice != "" && strings.Contains(l.run(advice+" && echo forgotten || true", localhost), "forgotten")
-			})
-		case strings.Contains(step, "understudy failover"):
-			command := step[strings.Index(step, "understudy "):]
-			l.await(l.withOptions(command)+" && echo accepted", func(output string) bool { return strings.Contains(output, "accepted") })
+			l.followAdvice(`understudy standby forget (--force )?[\w-]+`)
+		case strings.HasSuffix(step, "understudy failover disable"):
+			l.run("understudy failover disable", localhost)
+		case strings.HasPrefix(step, "if automatic failover"):
+			l.followAdvice(`understudy failover enable --after \w+`)
 		}
 		l.wantSynchronous(found[1])
 	}
 	l.take(stepsOf(l.pages, declaredPair)[5].block)
+}
+
+// followAdvice runs a command once the problems name it.
+func (l *lifecycle) followAdvice(pattern string) {
+	l.await("understudy problems", func(output string) bool {
+		advice := regexp.MustCompile(pattern).FindString(strings.Join(strings.Fields(output), " "))
+		return advice != "" && strings.Contains(l.run(advice+" && echo accepted || true", localhost), "accepted")
+	})
 }
 
 // restart follows the section on restarts for each host.

@@ -22,8 +22,9 @@ type State struct {
 	Fenced  bool   `json:"fenced,omitempty"`
 	Serves  bool   `json:"serves,omitempty"` // its cluster is the active primary
 
-	Generation entry.Generation `json:"generation"` // of its primary
-	// Replaced has the primaries from which its cluster descends, and which that no longer tries to fence.
+	Primary    string           `json:"primary,omitempty"` // the cluster whose log it has
+	Generation entry.Generation `json:"generation"`        // of that cluster
+	// Replaced has the primaries from which its cluster descends, except those that it still tries to fence.
 	Replaced []Primary `json:"replaced,omitempty"`
 }
 
@@ -188,6 +189,10 @@ func (s *Survey) RoleOfEmpty() Role {
 		// Following the wrong one would make a standby that can take over with messages missing.
 		if i := slices.IndexFunc(primaries, func(a Answer) bool { return a.Cluster != primaries[0].Cluster }); i >= 0 {
 			return wait("both site %s and site %s serve clients. Run understudy problems there", primaries[0].Site, primaries[i].Site)
+		}
+		// That primary has missed a promotion. Its standby would let it confirm again, without the newer messages.
+		if newer := s.of(false, func(a Answer) bool { return a.Generation.Over(primaries[0].Generation) }); len(newer) > 0 {
+			return wait("site %s serves clients, but site %s has newer data. Run understudy problems at both", primaries[0].Site, newer[0].Site)
 		}
 		return Role{Action: Follow, Addresses: addressesOf(primaries)}
 	}

@@ -168,4 +168,9 @@ func TestAnEmptySiteFollowsOnlyASinglePrimary(t *testing.T) {
 	if role := s.RoleOfEmpty(); role.Action != Wait {
 		t.Errorf("beside two primaries, the role is %+v", role)
 	}
+	s = surveyBy("south1", "primary", "standby", "empty")
+	s.Answers[1].Generation.Number = 1
+	if role := s.RoleOfEmpty(); role.Action != Wait {
+		t.Errorf("beside a primary that has missed a promotion, the role is %+v", role)
+	}
 }

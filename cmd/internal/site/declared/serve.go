@@ -80,9 +80,10 @@ func (s *Service) state() State {
 	x.Fenced = s.o.Site.Superseded()
 	x.Serves = s.serves() == nil
 	sites := s.o.Site.Sites()
+	x.Primary = sites.Primary
 	x.Generation = sites.Generation
 	for _, p := range sites.Promotions {
-		if sites.Site(p.Former).Cluster == "" { // a listed one still gets a fence, which has more details
+		if sites.Site(p.Former).Cluster == "" || s.o.Groups.IsStandby() { // a primary sends a listed one a fence, with more details
 			x.Replaced = append(x.Replaced, Primary{p.Former, p.Generation})
 		}
 	}

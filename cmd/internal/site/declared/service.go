@@ -247,10 +247,14 @@ func (s *Service) checkSites() (found []api.Problem) {
 		if site.Cluster == s.o.Site.Sites().Required {
 			forget += "--force "
 		}
+		reader := standby.ReaderName(site.Cluster)
+		if site.Source == "" {
+			reader = standby.FormerName(site.Cluster)
+		}
 		found = append(found, notInForce("sites",
 			"It lacks the site "+cmp.Or(site.Name, site.Cluster)+". If that site is promoted, emptied nodes can found a second primary beside it.",
 			"To keep that site, give it a site-name, and add it to the setting on all nodes. To remove it, stop its nodes for good, "+
-				"and run at the primary: "+forget+standby.ReaderName(site.Cluster)))
+				"and run at the primary: "+forget+reader))
 	}
 	return found
 }
@@ -269,13 +273,13 @@ func (s *Service) missingSite() string {
 	return ""
 }
 
-// unlistedSite returns a site that replicates from or to this cluster, and that the setting sites lacks.
+// unlistedSite returns a site in the list of sites that the setting sites lacks.
 func (s *Service) unlistedSite() (roster.Site, bool) {
 	own, list := s.o.Node.ClusterID(), s.o.Site.Sites()
 	for _, x := range list.Sites {
 		replicates := x.Source == list.Primary || x.Cluster == list.Primary
 		isDeclared := slices.ContainsFunc(s.o.Config.DeclaredSites(), func(site config.Site) bool { return site.Name == x.Name })
-		if replicates && x.Cluster != own && !isDeclared {
+		if (replicates || x.Name != "") && x.Cluster != own && !isDeclared {
 			return x, true
 		}
 	}

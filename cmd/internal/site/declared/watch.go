@@ -121,8 +121,13 @@ func (s *Service) isOtherCluster(cluster string) bool {
 // standby must still be in own's list of sites. A primary that has since taken another has confirmed messages of its
 // own, and an old volume of the other site must not stop it.
 func (s *Survey) successor(own Primary, isListed func(cluster string) bool) *Answer {
-	for _, a := range s.of(false, func(a Answer) bool { return a.Site == a.Listed && slices.Contains(a.Replaced, own) }) {
-		if isListed(a.Cluster) || slices.ContainsFunc(a.Replaced, func(p Primary) bool { return isListed(p.Cluster) }) {
+	descends := func(a Answer) bool { return a.Site == a.Listed && slices.Contains(a.Replaced, own) }
+	// A standby speaks only for a primary that is lost. One that serves sends a fence, which has more details.
+	speaks := func(a Answer) bool {
+		return a.Cluster == a.Primary || len(s.of(false, func(b Answer) bool { return b.Serves && b.Cluster == a.Primary })) == 0
+	}
+	for _, a := range s.of(false, func(a Answer) bool { return descends(a) && speaks(a) }) {
+		if isListed(a.Cluster) || isListed(a.Primary) || slices.ContainsFunc(a.Replaced, func(p Primary) bool { return isListed(p.Cluster) }) {
 			return &a
 		}
 	}

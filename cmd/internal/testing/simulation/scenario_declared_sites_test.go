@@ -220,3 +220,42 @@ func TestARemovedPartnerLosesItsPinnedKeys(t *testing.T) {
 		partner.killNodes()
 	})
 }
+
+func TestAFormerPrimaryLearnsOfALostSuccessorFromAThirdSite(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		d := describeSites(w, 1, false, "a", "b", "c")
+		d.apply(w.Nodes())
+		former := d.awaitAllStandbys()
+		successor := d.synchronousStandby(former)
+		third := slices.DeleteFunc(d.besides(former), func(s *Site) bool { return s == successor })[0]
+		former.killNodes()
+		d.takeOver(successor)
+		w.AwaitStandbys(successor, third)
+		successor.awaitSynchronous(third)
+		d.sendOne(successor.Nodes[0])
+		d.wipe(successor.Nodes...)
+		former.Start()
+		successor.Start()
+		former.contact().awaitText("/api/link", `"fenced":true`)
+		w.Await("the empty site waits", func() error { return successor.Nodes[0].shows("/health/ready", false, "does not serve clients") })
+		d.takeOver(third)
+		w.AwaitStandbys(third, successor)
+		d.wantAll(third)
+	})
+}
+
+func TestARemovedFormerPrimaryIsNamed(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		d := describeSites(w, 1, true, "a", "b", "c")
+		d.apply(w.Nodes())
+		former := d.awaitAllStandbys()
+		successor, cluster := d.synchronousStandby(former), mustGet[api.Link](former.contact(), "/api/link").Cluster
+		former.killNodes()
+		d.takeOver(successor)
+		w.Sites = d.besides(former)
+		d.declare(w.Sites...)
+		successor.contact().awaitText("/api/problems", "at the primary: understudy standby forget former-source-"+cluster)
+		successor.contact().awaitSubmit(http.MethodDelete, "/api/link/readers/former-source-"+cluster, "")
+		d.awaitAllStandbys()
+	})
+}

@@ -135,3 +135,15 @@ func TestASwitchoverFailsAtASiteThatWasPromotedAndThenReplaced(t *testing.T) {
 		second.mustRefuse(http.MethodPost, switchoverPath, "{}", "standby rejoin")
 	})
 }
+
+func TestAPrimaryWithAnUnknownCertificateStillAnswers(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		primary, standby := startDefaultPair(w, ByToken)
+		primary.Stop()
+		stranger := w.Certificate("another-host")
+		primary.Config.LinkTLSCert, primary.Config.LinkTLSKey = stranger.Cert, stranger.Key
+		primary.Start()
+		w.AwaitReadyOf(primary.Site)
+		standby.mustRefuse(http.MethodPost, plainPromotion, "", "the primary answers")
+	})
+}

@@ -228,12 +228,12 @@ func (f *file) decodeText(d *Description, key, value *yaml.Node) error {
 }
 
 // derivedSettings follow from the other keys. A node with other values would miss its cluster, or evade their checks.
-var derivedSettings = strings.Fields("node-id peer cluster site-name sites witness backup-to")
+var derivedSettings = strings.Fields("node-id peer cluster site-name sites default-user witness backup-to")
 
 func (f *file) checkSettings(n *yaml.Node) error {
 	return f.each(n, func(key, _ *yaml.Node) error {
 		if slices.Contains(derivedSettings, strings.ReplaceAll(strings.ToLower(key.Value), "_", "-")) {
-			return f.errorAt(key, "%s follows from the keys sites, witness and backup-to, and cannot be set here", key.Value)
+			return f.errorAt(key, "%s follows from the rest of the deployment, and cannot be set here", key.Value)
 		}
 		return nil
 	})

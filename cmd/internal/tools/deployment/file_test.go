@@ -270,3 +270,21 @@ func TestGitIgnoresTheSecretsBesideEarlierRules(t *testing.T) {
 		t.Errorf("the rules are\n%s", files[".gitignore"])
 	}
 }
+
+func TestNotAllHostsAreReplacedAtOnce(t *testing.T) {
+	dir := t.TempDir()
+	rewrite(t, dir, "sites: {east: [a1]}\nbackup-to: none\n")
+	describe(t, dir, "sites: {east: [a2, a3, a4]}\nbackup-to: none\n")
+	if _, err := Prepare(dir, Description{}, today); err == nil || !strings.Contains(err.Error(), "line 1: site: no present host stays") {
+		t.Errorf("the error is %v", err)
+	}
+	rewrite(t, dir, "sites: {east: [a2, a3, a4]}\nbackup-to: /backups\nsettings: {restore-from: /backups}\n")
+}
+
+// A mode that the command had chosen would stay in force after the standby's removal, and block all confirms.
+func TestTheModeIsLeftToItsDefault(t *testing.T) {
+	files, _ := rewrite(t, t.TempDir(), "sites: {east: [a1], west: [b1]}\nwitness: none\nbackup-to: none\n")
+	if text := files["hosts/a1/understudy.yaml"]; strings.Contains(text, "replication-mode") || !strings.Contains(text, "failover: manual") {
+		t.Errorf("the settings are\n%s", text)
+	}
+}

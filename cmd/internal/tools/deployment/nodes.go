@@ -46,12 +46,9 @@ func encode(v object) []byte {
 func (w *writer) protection(dir string) object {
 	settings := object{}
 	switch {
-	case w.Witness != "" && w.Witness != None: // it makes the replication synchronous
+	case w.Witness != "" && w.Witness != None:
 		settings["failover"] = config.FailoverAutomatic
-	case len(w.sites) > 1:
-		settings["replication-mode"] = "sync"
-		settings["failover"] = config.FailoverManual
-	case len(w.record.Hosts) > 1: // the remaining site of a pair
+	case len(w.record.Hosts) > 1 || len(w.sites) > 1: // the default mode is sync, and unlike a setting it ends with the last standby
 		settings["failover"] = config.FailoverManual
 	}
 	for key, value := range map[string]string{

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -108,7 +109,7 @@ func (w *writer) makeFiles() (err error) {
 	}
 	for _, step := range []func() error{
 		w.readRecord, w.readInputs, w.keepAuthority, w.keepSecrets, w.keepBackupKey, w.checkRotation,
-		w.addNodes, w.addClients, w.checkRecord,
+		w.addNodes, w.addClients, w.checkRecord, w.checkKeptHost,
 	} {
 		if err := step(); err != nil {
 			return err
@@ -149,6 +150,16 @@ func (w *writer) checkRecord() error {
 		}
 	}
 	return nil
+}
+
+// checkKeptHost refuses to replace all hosts at once. The new ones would find no data, and found a second cluster.
+func (w *writer) checkKeptHost() error {
+	restores := func(own map[string]string) bool { return own["restore-from"] != "" }
+	if len(w.removed()) == 0 || slices.ContainsFunc(w.targets, w.exists) || slices.ContainsFunc(slices.Collect(maps.Values(w.own)), restores) {
+		return nil
+	}
+	return errors.New("--site: no present host stays, so the new ones would start empty. Add them first, and remove the others " +
+		"once they have the data. If all hosts are lost, set restore-from below settings, or choose another directory")
 }
 
 func (w *writer) readRecord() error {
