@@ -7,24 +7,25 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 )
 
 func TestEveryCertificateOfTheSettingsIsWatched(t *testing.T) {
-	c := &Cluster{}
+	var cfg config.Config
 	var want, got []string
-	settings := reflect.ValueOf(&c.cfg).Elem()
-	for i := range settings.NumField() {
-		if name := settings.Type().Field(i).Name; strings.HasSuffix(name, "TLSCert") {
-			settings.Field(i).SetString(name)
-			want = append(want, name)
+	settings := reflect.ValueOf(&cfg).Elem()
+	for _, field := range reflect.VisibleFields(settings.Type()) {
+		if strings.HasSuffix(field.Name, "TLSCert") {
+			settings.FieldByIndex(field.Index).SetString(field.Name)
+			want = append(want, field.Name)
 		}
 	}
-	for _, x := range c.Certificates() {
+	for _, x := range certificates(&cfg, "") {
 		got = append(got, x.File)
 	}
 	slices.Sort(want)
 	slices.Sort(got)
-	if !slices.Equal(got, want) {
+	if len(want) == 0 || !slices.Equal(got, want) {
 		t.Errorf("watched are %v, want %v", got, want)
 	}
 }

@@ -1297,6 +1297,7 @@ declare namespace api {
     epoch: number;
     invitation: string;
     nodes: PairNode[];
+    revoked?: string[];
   }
   interface PairNode {
     id: number;
