@@ -99,7 +99,7 @@ var nextSteps = []struct {
 	{takes(deployment.Start), "start what is new, as in docs/declared.md"},
 	{replacesWitness, "if automatic failover stays off, run the command that this names: understudy problems"},
 	{takes(deployment.Remove), "retire the nodes of the removed hosts, as in docs/operate.md"},
-	{takes(deployment.Stop), "stop the nodes of the removed site for good, and run the command that this names: understudy problems"},
+	{takes(deployment.Stop), "stop the nodes of the removed site permanently, and run the command that this names: understudy problems"},
 }
 
 func takes(action string) func(deployment.Change) bool {

@@ -80,7 +80,7 @@ func (s Site) HasAny(addresses []string) bool {
 
 // DeclaredSites returns the sites of the setting sites, which must be valid.
 func (c Config) DeclaredSites() []Site {
-	sites, _ := c.parseSites()
+	sites, _ := ParseSites(c.Sites)
 	return sites
 }
 
@@ -89,9 +89,10 @@ func (c Config) OtherSites() []Site {
 	return slices.DeleteFunc(c.DeclaredSites(), func(s Site) bool { return s.Name == c.SiteName })
 }
 
-func (c Config) parseSites() (sites []Site, err error) {
+// ParseSites returns the sites in a value of the setting sites.
+func ParseSites(value string) (sites []Site, err error) {
 	var seen []string
-	for _, item := range list(c.Sites) {
+	for _, item := range list(value) {
 		name, address, ok := strings.Cut(item, "=")
 		if !ok {
 			return nil, fmt.Errorf("%q is not SITE=HOST:PORT, such as east=10.0.0.1:7500", item)
@@ -218,7 +219,7 @@ func (c Config) checkSites(f *Faults) {
 		f.add("sites",
 			"cannot be combined with --pair-file, --standby, --link-seed or RabbitMQ's configuration: it decides each site's role")
 	}
-	sites, err := c.parseSites()
+	sites, err := ParseSites(c.Sites)
 	members, invalid := c.Members()
 	own := slices.IndexFunc(sites, func(s Site) bool { return s.Name == c.SiteName })
 	switch {

@@ -153,7 +153,8 @@ func TestNoNewPrimaryIsMadeUnlessEverySiteIsEmpty(t *testing.T) {
 		founding := surveyBy("east1", "empty", "empty", south).RoleOfEmpty()
 		recovery := surveyBy("east1", "leaderless empty empty", "empty", south).RoleInRecovery(1)
 		isEmpty := south == "empty" || strings.HasPrefix(south, "node-")
-		if (founding.Action == Found) != isEmpty || (recovery.Action == Recover && !isEmpty && south != "other-site" && south != "reordered") {
+		hasNoData := isEmpty || south == "other-site" || south == "reordered"
+		if (founding.Action == Found) != isEmpty || (recovery.Action == Recover) != hasNoData {
 			t.Errorf("beside a third site that is %s, the roles are %+v and %+v", south, founding, recovery)
 		}
 	}

@@ -133,9 +133,8 @@ func listsNode(sites string, cfg *config.Config) bool {
 	isListed := func(s config.Site) bool {
 		return s.Name == cfg.SiteName && slices.Contains(s.Addresses, cfg.LinkAdvertise)
 	}
-	var last config.Config
-	last.Sites = sites
-	return sites == cfg.Sites || slices.ContainsFunc(last.DeclaredSites(), isListed)
+	last, _ := config.ParseSites(sites) // a node has validated the value
+	return sites == cfg.Sites || slices.ContainsFunc(last, isListed)
 }
 
 // Forget makes a restored cluster apply all settings again, because a restore turns failover off.
@@ -253,7 +252,7 @@ func (s *Service) checkSites() (found []api.Problem) {
 		}
 		found = append(found, notInForce("sites",
 			"It lacks the site "+cmp.Or(site.Name, site.Cluster)+". If that site is promoted, emptied nodes can found a second primary beside it.",
-			"To keep that site, give it a site-name, and add it to the setting on all nodes. To remove it, stop its nodes for good, "+
+			"To keep that site, give it a site-name, and add it to the setting on all nodes. To remove it, stop its nodes permanently, "+
 				"and run at the primary: "+forget+reader))
 	}
 	return found

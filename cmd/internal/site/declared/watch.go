@@ -127,7 +127,8 @@ func (s *Survey) successor(own Primary, isListed func(cluster string) bool) *Ans
 		return a.Cluster == a.Primary || len(s.of(false, func(b Answer) bool { return b.Serves && b.Cluster == a.Primary })) == 0
 	}
 	for _, a := range s.of(false, func(a Answer) bool { return descends(a) && speaks(a) }) {
-		if isListed(a.Cluster) || isListed(a.Primary) || slices.ContainsFunc(a.Replaced, func(p Primary) bool { return isListed(p.Cluster) }) {
+		hadListed := slices.ContainsFunc(a.Replaced, func(p Primary) bool { return isListed(p.Cluster) })
+		if isListed(a.Cluster) || isListed(a.Primary) || hadListed {
 			return &a
 		}
 	}

@@ -38,8 +38,8 @@ func (k *Keyring) connection(t *testing.T) *tls.ConnectionState {
 func TestOnlyTheSameSecretMakesAKeyTrustedWithoutAPin(t *testing.T) {
 	node := keyringWith(t, "ours")
 	for name, c := range map[string]struct {
-		judge, caller *Keyring
-		trusted       bool
+		server, caller *Keyring
+		trusted        bool
 	}{
 		"the same secret":          {node, keyringWith(t, "ours"), true},
 		"one that is being added":  {keyringWith(t, "other", "ours"), node, true},
@@ -47,7 +47,7 @@ func TestOnlyTheSameSecretMakesAKeyTrustedWithoutAPin(t *testing.T) {
 		"a caller without secrets": {node, keyringWith(t), false},
 		"a node without secrets":   {keyringWith(t), node, false},
 	} {
-		if c.judge.trusts(c.caller.connection(t)) != c.trusted {
+		if c.server.trusts(c.caller.connection(t)) != c.trusted {
 			t.Errorf("%s: want trusted %t", name, c.trusted)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/site/roster"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
@@ -48,7 +49,8 @@ func (s *Site) MayReplace(site config.Site) error {
 		return errors.New("it has yet to update its list of sites")
 	case former.Cluster != "" && !s.sourceIsAt(&sites, site) && !excused:
 		return fmt.Errorf("its former primary is another site, and is not known to be fenced. Let the two reach each other. "+
-			"If that site is permanently lost, run at the primary: understudy standby forget %s", FormerName(former.Cluster))
+			"If that site is permanently lost, run at the primary: understudy standby forget %s",
+			safetext.ShellWord(FormerName(former.Cluster)))
 	}
 	return nil
 }

@@ -67,17 +67,18 @@ func (d *description) forgetAsAdvised(primary *Site, lost []string, nodes []*Nod
 			_, text, _ := n.getText(path)
 			if found := advice.FindStringSubmatch(text); found != nil {
 				d.Eventf("%s advises: %s", n.Name, found[0])
-				_ = request(http.MethodDelete, fmt.Sprintf("/api/link/readers/%s?force=%t", found[2], found[1] != ""), nil)(primary.contact())
+				target := fmt.Sprintf("/api/link/readers/%s?force=%t", found[2], found[1] != "")
+				_ = request(http.MethodDelete, target, nil)(primary.contact())
 			}
 		}
 		for _, reader := range lost {
-			err = errors.Join(err, primary.contact().lacksText("/api/link", strings.TrimPrefix(reader, "standby-")+`","name"`))
+			err = errors.Join(err, primary.contact().omits("/api/link", strings.TrimPrefix(reader, "standby-")+`","name"`))
 		}
 		return err
 	})
 }
 
-func (n *Node) lacksText(path, unwanted string) error {
+func (n *Node) omits(path, unwanted string) error {
 	_, text, err := n.getText(path)
 	if strings.Contains(text, unwanted) {
 		return fmt.Errorf("%s at %s has %s", path, n.Name, unwanted)

@@ -77,13 +77,13 @@ func TestFlagsKeepTheFilesCommentsAndSettings(t *testing.T) {
 
 func TestEachChangeNamesItsHostsAndItsAction(t *testing.T) {
 	for text, want := range map[string]string{
-		described + "hosts: {A2: {log-level: debug}}":                      "hosts/a2 reload [log-level]",
-		described + "hosts: {b1: {zone: x, log-level: debug}}":             "hosts/b1 restart [log-level zone]",
-		described + "settings: {trace: 1%}\nhosts: {a1: {trace: off}}":     "hosts/a1 reload [trace]; hosts/a2 reload [trace]; hosts/a3",
-		strings.Replace(described, "a3", "a4", 1):                          "hosts/a4 start []; hosts/b1 restart [sites]; prometheus restart",
-		strings.Replace(described, "a1", "a4", 1):                          "sidecar install [sidecar.env]; hosts/a1 remove []",
-		strings.Replace(described, "  west:", "  north: [c1]\n  west:", 1): "hosts/c1 start []",
-		described + "sidecars: [app]":                                      "sidecar restart [sidecar.env]",
+		described + "hosts: {A2: {log-level: debug}}":                  "hosts/a2 reload [log-level]",
+		described + "hosts: {b1: {zone: x, log-level: debug}}":         "hosts/b1 restart [log-level zone]",
+		described + "settings: {trace: 1%}\nhosts: {a1: {trace: off}}": "hosts/a1 reload [trace]; hosts/a2 reload [trace]; hosts/a3",
+		strings.Replace(described, "a3", "a4", 1):                      "hosts/a4 start []; hosts/b1 restart [sites]; prometheus restart",
+		strings.Replace(described, "a1", "a4", 1):                      "sidecar install [sidecar.env]; hosts/a1 remove []",
+		strings.Replace(described, "  west", "  n: [c1]\n  west", 1):   "hosts/c1 start []",
+		described + "sidecars: [app]":                                  "sidecar restart [sidecar.env]",
 	} {
 		dir := t.TempDir()
 		rewrite(t, dir, described)
@@ -284,7 +284,8 @@ func TestNotAllHostsAreReplacedAtOnce(t *testing.T) {
 // A mode that the command had chosen would stay in force after the standby's removal, and block all confirms.
 func TestTheModeIsLeftToItsDefault(t *testing.T) {
 	files, _ := rewrite(t, t.TempDir(), "sites: {east: [a1], west: [b1]}\nwitness: none\nbackup-to: none\n")
-	if text := files["hosts/a1/understudy.yaml"]; strings.Contains(text, "replication-mode") || !strings.Contains(text, "failover: manual") {
+	text := files["hosts/a1/understudy.yaml"]
+	if strings.Contains(text, "replication-mode") || !strings.Contains(text, "failover: manual") {
 		t.Errorf("the settings are\n%s", text)
 	}
 }

@@ -155,7 +155,8 @@ func (w *writer) checkRecord() error {
 // checkKeptHost refuses to replace all hosts at once. The new ones would find no data, and found a second cluster.
 func (w *writer) checkKeptHost() error {
 	restores := func(own map[string]string) bool { return own["restore-from"] != "" }
-	if len(w.removed()) == 0 || slices.ContainsFunc(w.targets, w.exists) || slices.ContainsFunc(slices.Collect(maps.Values(w.own)), restores) {
+	keepsHost := len(w.removed()) == 0 || slices.ContainsFunc(w.targets, w.exists)
+	if keepsHost || slices.ContainsFunc(slices.Collect(maps.Values(w.own)), restores) {
 		return nil
 	}
 	return errors.New("--site: no present host stays, so the new ones would start empty. Add them first, and remove the others " +
