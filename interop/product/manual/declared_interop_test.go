@@ -52,8 +52,9 @@ func TestADeclaredDeploymentChangesUnnoticed(t *testing.T) {
 	l.takeOn(east, steps[2].block)
 	l.awaitSites("east", "north", "west")
 
-	l.change("  east: [10.0.0.1, 10.0.0.2, 10.0.0.3, 10.0.0.4]\n", "")
-	l.awaitSites("north", "west")
+	spare := l.spareSite()
+	l.change(regexp.MustCompile(`  `+spare+`: .*\n`).FindString(l.described), "")
+	l.awaitSites(slices.DeleteFunc([]string{"east", "north", "west"}, func(name string) bool { return name == spare })...)
 	finish()
 }
 
@@ -138,6 +139,12 @@ func (l *lifecycle) wantSynchronous(after string) {
 	if modes := l.run("understudy standby mode --json", localhost); !strings.Contains(compact(modes), `"in_force":"sync"`) {
 		l.t.Fatalf("after '%s', the modes are %s", after, modes)
 	}
+}
+
+// spareSite returns the standby for which confirms do not wait.
+func (l *lifecycle) spareSite() string {
+	status := compact(l.run("understudy standby status --json", localhost))
+	return regexp.MustCompile(`"name":"(\w+)","role":"standby"}`).FindStringSubmatch(status)[1]
 }
 
 func compact(text string) string { return strings.Join(strings.Fields(text), "") }
