@@ -28,7 +28,7 @@ build test rest quick check lint lint-go lint-modules macos planted race fuzz si
 # test the binary as it is released (make binaries).
 # A nested make inherits the value. Otherwise it repeats the patterns of INLINED, each of which costs make test a second.
 export QUICK_GOFLAGS := $(or $(QUICK_GOFLAGS),$(shell $(GO) env GOFLAGS) -pgo=off -gcflags=all=-dwarf=false -ldflags=-w)
-simulate replay cost profile: export GOFLAGS := $(QUICK_GOFLAGS)
+cost profile: export GOFLAGS := $(QUICK_GOFLAGS)
 
 # Inlining takes a third of the compiler's time. The everyday targets keep it for the packages on a message's way, for those whose
 # tests count allocations, and for the linter's engine. They all use the same flags, and so share the compiled packages.
@@ -36,7 +36,12 @@ INLINED := std $(patsubst %,$(MODULE)/%/...,amqp core internal link replication 
   $(patsubst %,github.com/%/...,cespare klauspost rabbitmq) go.etcd.io/... google.golang.org/protobuf/... \
   filippo.io/... golang.org/x/crypto/... golang.org/x/tools/internal/... honnef.co/go/tools/go/...
 EVERYDAY_GOFLAGS := $(QUICK_GOFLAGS) '-gcflags=all=-dwarf=false -l' $(INLINED:%=-gcflags=%=-dwarf=false)
-run demo trace test rest unit quick check lint lint-go lint-modules device planted runner: export GOFLAGS := $(EVERYDAY_GOFLAGS)
+run demo trace: export GOFLAGS := $(EVERYDAY_GOFLAGS)
+
+# Tests run with the costly assertions of internal/invariant. A later -tags replaces this one, so it must repeat the tag.
+# Pebble has a tag named invariants, which would slow it down.
+test rest unit quick check lint lint-go lint-modules device planted runner: export GOFLAGS := $(EVERYDAY_GOFLAGS) -tags=assertions
+simulate replay: export GOFLAGS := $(QUICK_GOFLAGS) -tags=assertions
 
 # Both tiers keep temporary files in memory if 8 GB are free and programs may run from there. Tests share one disk, so one
 # test's writes would delay another's syncs beyond the 200 ms that client libraries' own tests allow. It also saves a fifth
@@ -61,7 +66,7 @@ build: ## build bin/understudy; with PGO=auto as it is released, which takes twi
 
 .PHONY: build-powercut
 build-powercut:
-	$(GO) build -tags powercut -o bin/understudy-powercut ./cmd/understudy
+	$(GO) build -tags assertions,powercut -o bin/understudy-powercut ./cmd/understudy
 
 .PHONY: binaries
 binaries:
@@ -102,7 +107,7 @@ lint-go: linter
 	@unformatted=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); \
 	if [ -n "$$unformatted" ]; then echo "gofmt these files:"; echo "$$unformatted"; exit 1; fi
 	bin/lint/go $$($(PACKAGES) | sed 's|^$(MODULE)|.|' | grep -vxF "$(call constrained,interop)") $(call constrained,!interop)
-	bin/lint/go -tags interop,powercut $(call constrained,interop|powercut)
+	bin/lint/go -tags assertions,interop,powercut $(call constrained,interop|powercut)
 
 # constrained lists the packages with a file that has one of the given build constraints. Only those are linted with tags,
 # because a tag makes Go compile a package again.
@@ -168,7 +173,7 @@ unit:
 
 .PHONY: device
 device: ## the log on a file system whose device fails; as root
-	TMPDIR=$(DISK_TMPDIR) $(RUNTESTS) -count=1 -tags device -run OnADevice -timeout 5m -- ./replication/log
+	TMPDIR=$(DISK_TMPDIR) $(RUNTESTS) -count=1 -tags assertions,device -run OnADevice -timeout 5m -- ./replication/log
 
 # Go's cache of results knows nothing of the binary under test, so these run always. The time-outs are for a machine
 # that is busy with something else.

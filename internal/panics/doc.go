@@ -8,7 +8,7 @@
 //
 // Not guaranteed: that a lock is released which the panicking code did not unlock with defer. Fatal
 // errors of the Go runtime (out of memory, stack overflow, concurrent map writes) cannot be
-// recovered and end the process.
+// recovered and end the process. So does a broken assertion of package invariant, which panics only in tests.
 //
 // Concurrency: everything is safe from any goroutine.
 package panics

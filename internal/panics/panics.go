@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
+
+	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
 // Scope is the kind of work that a panic ends. It is a label of a metric.
@@ -41,6 +43,9 @@ func (e *Error) Error() string { return "panic: " + e.Value }
 // Report logs the result of recover with the stack of the panic. Call it from the deferred
 // function.
 func Report(log *slog.Logger, scope Scope, value any) *Error {
+	if broken, ok := value.(invariant.Violation); ok { // a test would take it for a lost connection, and pass
+		panic(broken)
+	}
 	e := &Error{Scope: scope, Value: fmt.Sprintf("%.*s", valueRunesMax, fmt.Sprint(value))}
 	if log != nil {
 		log.Error(message, "scope", string(scope), "error", e, "stack", string(debug.Stack()))

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+
+	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
 func TestAPanicIsLoggedWithItsStackAndCountedOnce(t *testing.T) {
@@ -34,4 +36,13 @@ func TestAPanicInTheCleanupIsRecoveredToo(t *testing.T) {
 	if got := Recorded(log)[Peer]; got.Count != 2 || got.Value != "second" {
 		t.Errorf("recorded %+v", got)
 	}
+}
+
+func TestABrokenAssertionIsNotRecoveredFrom(t *testing.T) {
+	defer func() {
+		if _, ok := recover().(invariant.Violation); !ok {
+			t.Error("the panic has ended")
+		}
+	}()
+	_ = Try(nil, Connection, func() error { panic(invariant.Violation{}) })
 }

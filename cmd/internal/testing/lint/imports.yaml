@@ -18,6 +18,7 @@ core:
     - ~/core
     - ~/internal/feature$ # it has only constants and pure functions
     - ~/internal/topic$ # likewise
+    - ~/internal/invariant$ # an assertion changes nothing that the machine computes
     - ~/internal/testing/
     - ~/session$ # only an external test can import it: the work search needs its alarms
   deny: {~/: the machine knows nothing but its own parts}
@@ -27,6 +28,7 @@ core/store:
     - ~/core
     - ~/internal/feature$
     - ~/internal/topic$
+    - ~/internal/invariant$
     - ~/internal/testing/
     - ~/internal/atrest # it checks the headers of open files, and starts a new file where encryption cannot continue one
     - ~/internal/damage$ # it reports damaged files

@@ -29,6 +29,9 @@ type goTest struct {
 // arguments returns the arguments of `go test`.
 func (g goTest) arguments() []string {
 	args := []string{"./" + g.dir, "-vet=off", "-count=1", "-timeout=" + cmp.Or(g.timeout, "2h")}
+	if !strings.HasPrefix(g.dir, "interop/") { // black-box tests run the binary as it is released
+		args = append(args, "-tags=assertions")
+	}
 	args = append(args, strings.Fields(g.flags)...)
 	for _, arg := range g.args {
 		if !strings.HasSuffix(arg, "=") {

@@ -27,6 +27,7 @@ func Run(o node.Options) error {
 	if os.Getenv("GOGC") == "" {
 		process.TuneGC()
 	}
+	go logViolations(o.Logger)
 	signals := process.StopSignals()
 	reloads := make(chan os.Signal, 1) // keeps a signal that arrives while no node runs
 	signal.Notify(reloads, syscall.SIGHUP)

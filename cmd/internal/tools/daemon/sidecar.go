@@ -47,6 +47,7 @@ func RunSidecar(o SidecarOptions) error {
 		debug.SetMemoryLimit(2*min(o.MemoryLimit, 1<<50) + sidecarOwnBytes)
 	}
 	signal.Ignore(syscall.SIGHUP) // hooks that renew certificates send it
+	go logViolations(o.Logger)
 	return runSidecar(o, process.StopSignals())
 }
 
