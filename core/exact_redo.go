@@ -16,7 +16,8 @@ import (
 // voidRunsMax limits a channel's ranges of void tags. Beyond it, the newest range grows.
 const voidRunsMax = 256
 
-const voidCommitText = "the transaction was rolled back, because a failover has requeued or lost a message that it acknowledges"
+// VoidCommitText is the reason for refusing a commit that would promise the result of a job that runs again.
+const VoidCommitText = "the transaction was rolled back, because a failover has requeued or lost a message that it acknowledges"
 
 // voidTags is a range of delivery tags whose messages the client has, but the channel has not.
 type voidTags struct {
@@ -321,11 +322,11 @@ func (m *Machine) commitsPartly(h *channel) bool {
 // dropTransaction replaces a commit that would apply only a part. The transaction's jobs are delivered again.
 func (m *Machine) dropTransaction(h *channel) {
 	if s := h.session; !s.repeats() && !s.transcript.Recovering { // a commit-ok would be a false promise
-		m.refuse(h, entry.KindTxCommit, CodePreconditionFailed, voidCommitText)
+		m.refuse(h, entry.KindTxCommit, CodePreconditionFailed, VoidCommitText)
 		return
 	}
 	if s := h.session; s.transcript.Recovering && m.onlyResends(s) {
-		m.reportDiscards(s, len(h.Pending), voidCommitText)
+		m.reportDiscards(s, len(h.Pending), VoidCommitText)
 	}
 	m.requeueTransaction(h)
 }

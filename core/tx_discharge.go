@@ -14,7 +14,7 @@ func (m *Machine) applyDischarge(x *entry.Discharge) {
 	}
 	settles, text := m.settles(h.session, x.Settled)
 	if text == "" && (h.Spoilt || (len(settles) > 0 && h.session.diverged())) { // the results of these jobs may be missing
-		text = voidCommitText
+		text = VoidCommitText
 	}
 	if text == "" {
 		text = m.obstacle(h, true)

@@ -56,7 +56,7 @@ func (s *Sidecar) reportOn(c *conn, r state.Report) {
 	case state.Unread:
 		s.report.warn("an application's last publishes may be lost", "its socket was closed while the sidecar had no room for them")
 	case state.RefusedResend:
-		s.report.warn("a node has refused a resent request", r.Reason, "vhost", vhost)
+		s.report.warn("a node has refused a request after a failover", r.Reason, "vhost", vhost)
 	case state.Continued:
 		s.report.resumed()
 	}

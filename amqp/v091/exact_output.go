@@ -173,11 +173,13 @@ func (s *sender) exactEvent(e *session.Event) {
 	closes := e.Channel == 0 || (e.Kind == core.EffectRefused && e.Code.Hard())
 	switch {
 	case e.Command == entry.KindRedo:
-		x.recovering = true // after an ignored refusal, a confirm could name the wrong publish
-		s.buf = exact.Append(s.buf, &exact.Notice{Of: exact.KindLost, Reason: "a resent request has failed: " + e.Text})
+		s.tellLost("a resent request has failed: " + e.Text)
 		if e.Active {
 			s.tellDiscarded(max(e.Count, 1), e.Text)
 		}
+	case e.Command == entry.KindTxCommit && e.Text == core.VoidCommitText:
+		// Clients recover a connection by themselves, but not a refused channel. The worker would stay without its consumer.
+		s.tellLost("a standby was promoted, and " + e.Text)
 	case e.Command == entry.KindEcho && s.takeName(e):
 	case x.recovering && e.Kind == core.EffectReturned: // no application will get the return
 		s.tellDiscarded(1, "the message has reached no queue")
@@ -194,6 +196,12 @@ func (s *sender) exactEvent(e *session.Event) {
 			x.memo.needed = x.Received
 		}
 	}
+}
+
+// tellLost makes the client close its application's connection.
+func (s *sender) tellLost(reason string) {
+	s.exact.recovering = true // after an ignored refusal, a confirm could name the wrong publish
+	s.buf = exact.Append(s.buf, &exact.Notice{Of: exact.KindLost, Reason: reason})
 }
 
 func (s *sender) tellDiscarded(publishes uint32, reason string) {

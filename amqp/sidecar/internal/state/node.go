@@ -144,7 +144,7 @@ type Marked struct {
 	Blocked bool   // the last of those frames that say so is connection.blocked
 	Pieces  bool   // the node has offered to take them
 	Refused uint64 // resent publishes
-	Lost    string // why a resent request has failed, or ""
+	Lost    string // why a failover has made a request fail, or ""
 }
 
 // ErrImpossibleMark is the result of a Marked that no node can have sent.

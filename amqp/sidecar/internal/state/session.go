@@ -176,7 +176,7 @@ const (
 	Overflow                        // input is dropped that a standby may lack
 	AtRisk                          // the sidecar stops, and a standby may lack Count stored publishes
 	Unread                          // the application's socket was closed with unread input
-	RefusedResend                   // a node has refused a resent request
+	RefusedResend                   // a node has refused a request after a failover
 	Continued                       // the session has a new link
 )
 

@@ -265,9 +265,10 @@ func TestACommitFailsIfItsJobWasPublishedInTheLostPart(t *testing.T) {
 		}, func() {})
 		worker.publish("results", 0, 1)
 		s.must(job.Ack(false))
-		if err := worker.TxCommit(); !strings.Contains(fmt.Sprint(err), "(406)") {
-			s.Errorf("the commit returns %v", err)
+		if worker.TxCommit() == nil {
+			s.Errorf("the commit has succeeded")
 		}
+		worker.wantClosed(320, "a standby was promoted, and the transaction was rolled back")
 		s.wantNumbers("jobs", 0, 1)
 		s.wantNumbers("results", 0, 0)
 	})

@@ -41,7 +41,6 @@ type program struct {
 	seesOnlyConfirms bool // once its channel is set up
 	connectsOften    bool
 	declares         bool // each burst has a new exchange
-	commitsJobs      bool // its transactions acknowledge deliveries
 
 	*amqp.Channel
 	conn         *amqp.Connection

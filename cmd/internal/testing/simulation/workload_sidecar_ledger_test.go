@@ -267,13 +267,7 @@ func (l *onceLedger) mayHaveLostDeliveries(before time.Time) bool {
 func (c connectionEnd) isExplainedBy(x loss) bool {
 	const setupTime = time.Second
 	why, ok := errors.AsType[*amqp.Error](c.err)
-	if !ok {
-		return false
-	}
-	cannotResume := why.Code == amqp.ConnectionForced && strings.Contains(why.Reason, "promoted")
-	lostJob := why.Code == amqp.PreconditionFailed && strings.Contains(why.Reason, "a failover has requeued or lost")
-	cannotCommit := lostJob && c.program.commitsJobs // a commit-ok would promise the result of a job that runs again
-	if !cannotResume && !cannotCommit {
+	if !ok || why.Code != amqp.ConnectionForced || !strings.Contains(why.Reason, "promoted") {
 		return false
 	}
 	sawLostReplies := !c.program.seesOnlyConfirms || c.opened.Add(setupTime).After(x.from)

@@ -25,7 +25,6 @@ func SidecarChain(w *World) Clients {
 		commit := func() error { return nil }
 		if transacted {
 			commit = p.TxCommit
-			p.commitsJobs = true
 			if err := p.Tx(); err != nil {
 				return err
 			}
