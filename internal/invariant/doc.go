@@ -10,11 +10,11 @@
 //
 // Guarantees: with the build tag "assertions", which the make targets set for tests and simulations, a
 // broken assertion panics, and package panics does not recover from that. Without the tag, it is counted
-// and reported to Violations, and the caller goes on: all replicas apply the same entries, so a panic
+// and reported to Violations, and the caller continues: all replicas apply the same entries, so a panic
 // could stop them all. An assertion that holds allocates nothing. None uses a clock or I/O, or changes
 // what its caller computes, so the state machine may use them.
 //
-// Not guaranteed: that going on is safe. Where it would lose data, and the fault is local to one node or
+// Not guaranteed: that it is safe to continue. Where that would lose data, and the fault is local to one node or
 // connection, return an error or panic instead.
 //
 // Concurrency: everything is safe from any goroutine, and nothing blocks.
