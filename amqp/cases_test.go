@@ -204,7 +204,7 @@ func TestChannelsOpenedAndClosedForEverAreAnsweredInOrder(t *testing.T) {
 	<-sent
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if x := coretest.Sessions(m.machine, "/"); len(x) != 1 || x[0].Channels != 1 {
+	if x := coretest.Sessions(&m.machine.View, "/"); len(x) != 1 || x[0].Channels != 1 {
 		t.Errorf("sessions: %+v", x)
 	}
 }

@@ -110,7 +110,7 @@ func TestMessagesArePublishedConfirmedConsumedAndAcknowledged(t *testing.T) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if info := coretest.Queues(m.machine, "/"); len(info) != 1 || info[0].Unacknowledged != 0 {
+	if info := coretest.Queues(&m.machine.View, "/"); len(info) != 1 || info[0].Unacknowledged != 0 {
 		t.Errorf("after all acks: %+v", info)
 	}
 }
@@ -305,7 +305,7 @@ func TestCloseNotifiesEveryClient(t *testing.T) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if left := coretest.Sessions(m.machine, "/"); len(left) != 0 {
+	if left := coretest.Sessions(&m.machine.View, "/"); len(left) != 0 {
 		t.Errorf("sessions left: %+v", left)
 	}
 }

@@ -76,7 +76,7 @@ func TestAStoredSessionOfVersion1EndsAndReturnsItsMessages(t *testing.T) {
 				synctest.Wait()
 				want := func(ready, sessions int) {
 					t.Helper()
-					m.View(func(machine *core.Machine) {
+					m.View(func(machine *core.View) {
 						q, _ := machine.Queue("/", "q")
 						if left := machine.Sessions("/", &core.Place{}, 10); q.Ready != ready || len(left) != sessions {
 							t.Errorf("%d messages are ready, and the sessions are %+v", q.Ready, left)

@@ -64,7 +64,7 @@ func throughTunnel(t *testing.T, input []byte) (output []byte) {
 		output = <-read
 		time.Sleep(time.Minute)
 		var sessions []core.SessionInfo
-		m.View(func(machine *core.Machine) { sessions = machine.Sessions("/", &core.Place{}, 10) })
+		m.View(func(machine *core.View) { sessions = machine.Sessions("/", &core.Place{}, 10) })
 		attached := slices.ContainsFunc(sessions, func(x core.SessionInfo) bool { return x.Node != 0 })
 		if s.Sockets() > 0 || attached {
 			t.Errorf("%d sockets are left; a session is attached: %v", s.Sockets(), attached)

@@ -18,7 +18,7 @@ func TestASlowNoAckConsumerGetsWhatWasWrittenBeforeItsConnectionWasClosed(t *tes
 	counts := func() (ready, taken int) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		q := coretest.Queues(m.machine, "/")[0]
+		q := coretest.Queues(&m.machine.View, "/")[0]
 		return int(q.Ready), int(q.Unacknowledged)
 	}
 	const n = 3000

@@ -108,10 +108,10 @@ func (m *memory) apply(incarnation, seq uint64, commands []byte) error {
 }
 
 // View calls f with the state machine.
-func (m *memory) View(f func(*core.Machine)) {
+func (m *memory) View(f func(*core.View)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	f(m.machine)
+	f(&m.machine.View)
 }
 
 func (*memory) Remote() bool { return false }
@@ -119,7 +119,7 @@ func (*memory) Remote() bool { return false }
 func (*memory) FetchContents([]message.Part) ([][]byte, error) { return nil, errors.ErrUnsupported }
 
 func (m *memory) Has(x session.Stored) (there bool) {
-	m.View(func(machine *core.Machine) { there = x.In(machine) })
+	m.View(func(machine *core.View) { there = x.In(machine) })
 	return there
 }
 

@@ -59,7 +59,7 @@ func (r *stompRig) close() {
 	}
 	time.Sleep(time.Minute)
 	synctest.Wait()
-	if slices.ContainsFunc(coretest.Sessions(r.machine, "/"), func(x core.SessionInfo) bool { return x.Node != 0 }) {
+	if slices.ContainsFunc(coretest.Sessions(&r.machine.View, "/"), func(x core.SessionInfo) bool { return x.Node != 0 }) {
 		r.Error("a session is still attached")
 	}
 }
@@ -77,7 +77,7 @@ func (r *stompRig) holds(want ...string) {
 	r.Helper()
 	time.Sleep(10 * time.Millisecond) // a busy connection pauses between reads
 	var got []string
-	r.View(func(m *core.Machine) {
+	r.View(func(m *core.View) {
 		for _, q := range coretest.Queues(m, "/") {
 			got = append(got, fmt.Sprint(q.Name, " ", q.Ready, " ", q.Unacknowledged))
 		}

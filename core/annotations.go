@@ -316,7 +316,7 @@ func texts(t message.Table, key string) []string {
 }
 
 // extraOf returns the data that the broker adds to a delivery, which is nil for most messages.
-func (m *Machine) extraOf(q *queue, r *ready.Ref) *Extra {
+func (m *View) extraOf(q *queue, r *ready.Ref) *Extra {
 	var t *annotations
 	var said []byte
 	if r.Flags&flagSideData != 0 {

@@ -227,7 +227,7 @@ func TestAMillionMessagesThatExpireTogetherGoInPieces(t *testing.T) {
 			t.Fatalf("after %d ticks %d messages are left", ticks, left)
 		}
 		d.Control(&entry.Tick{})
-		for _, q := range coretest.Queues(d.Machine, "/") {
+		for _, q := range coretest.Queues(&d.Machine.View, "/") {
 			if q.Name == "q" {
 				if left-q.Ready > 6000 {
 					t.Fatalf("one tick dropped %d messages", left-q.Ready)

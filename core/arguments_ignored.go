@@ -84,7 +84,7 @@ func withElement[T any](list []T, element T, at int, there, wanted bool) []T {
 
 // IgnoredArguments returns up to 16 objects that ask for something that the broker does not do.
 // Of a fragmented vhost, only the first fragment lists them.
-func (m *Machine) IgnoredArguments() (list []IgnoredArgument) {
+func (m *View) IgnoredArguments() (list []IgnoredArgument) {
 	if !m.has(feature.ProtectedReports) {
 		return nil
 	}

@@ -14,7 +14,7 @@ import (
 // ignoringDriver returns a Driver with one channel. create makes its vhost.
 func ignoringDriver(t *testing.T, create entry.Command) *coretest.Driver {
 	d := coretest.New(t)
-	d.Audit = core.Audit
+	d.Audit = (*core.Machine).Audit
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, create)
 	d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref})
 	return d

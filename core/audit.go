@@ -1,3 +1,5 @@
+//go:build assertions
+
 package core
 
 import (
@@ -13,13 +15,10 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// auditMachine recomputes a Machine's redundant state (indexes, counts, references and deadlines)
-// and returns any mismatch. It also fails if a consumer waits although it could be served. It must
-// pass between any two entries, and changes nothing.
-//
-// Only tests call it, so the linker leaves it out of the binary. The simulation declares it with
-// a linkname directive in its audit_test.go, which must have the same name and signature.
-func auditMachine(m *Machine) error {
+// Audit recomputes the redundant state (indexes, counts, references and deadlines) and returns any
+// mismatch. It also fails if a consumer waits although it could be served. It must pass between any
+// two entries, and changes nothing.
+func (m *View) Audit() error {
 	a := &audit{m: m}
 	a.lists()
 	a.machineFields()
@@ -40,7 +39,7 @@ func auditMachine(m *Machine) error {
 }
 
 type audit struct {
-	m     *Machine
+	m     *View
 	wrong []error
 }
 
@@ -59,7 +58,6 @@ func (a *audit) must(good bool, format string, args ...any) {
 
 func (a *audit) lists() {
 	m := a.m
-	same(a, len(m.waiting)+len(m.owing)+len(m.touched)+len(m.doomed), 0, "left of an entry")
 	a.must(slices.IsSortedFunc(m.vhosts, func(x, y *vhost) int { return cmp.Compare(x.Vhost, y.Vhost) }), "vhosts are not in order")
 	m.sessions.each(func(s *session) { a.must(m.session[s.ID] == s, "session %d is not found", s.ID) })
 	same(a, m.sessions.len(), len(m.session), "sessions by id")
@@ -580,7 +578,7 @@ func (a *audit) suspended(c *consumer) {
 }
 
 // fenceHolds reports whether a fence or drain currently suspends deliveries.
-func (m *Machine) fenceHolds() bool {
+func (m *View) fenceHolds() bool {
 	if m.link.Role == RoleStandby {
 		return m.link.SourceFence.Holds() || m.link.Rewound // a rewind drops the fence, and only the promotion follows
 	}

@@ -1,3 +1,5 @@
+//go:build assertions
+
 package core
 
 // keys checks the indexes of a vhost's deduplication keys, and that no key outlives its message,

@@ -1,3 +1,5 @@
+//go:build assertions
+
 package core
 
 import (
@@ -14,8 +16,6 @@ import (
 
 func (a *audit) machineFields() {
 	m := a.m
-	a.must(m.data == nil && m.fx == nil, "the last entry is still referenced")
-	a.must(m.resumed == nil && m.standIn.channel == nil, "the last command is still referenced")
 	a.must(slices.IsSortedFunc(m.nodes, func(x, y *node) int { return cmp.Compare(x.Node, y.Node) }), "nodes are not in order")
 	a.must(m.lastUsed == nil || m.session[m.lastUsed.ID] == m.lastUsed, "the cached session is gone")
 	for name, v := range m.vhost {
@@ -29,7 +29,7 @@ func (a *audit) machineFields() {
 			behind = append(behind, v)
 		}
 	}
-	a.must(slices.Equal(m.behind, behind), "Machine.behind does not have exactly the vhosts with deferred commands")
+	a.must(slices.Equal(m.behind, behind), "View.behind does not have exactly the vhosts with deferred commands")
 }
 
 func (a *audit) vhostFields(v *vhost) {
@@ -188,7 +188,7 @@ func (a *audit) sessionFields(s *session) {
 }
 
 func (a *audit) transcript(t *transcript) {
-	a.must(!t.open && t.unsealedEffects+t.unsealedBytes+len(a.m.unsealed) == 0, "the transcript of session %d is not sealed", t.Session)
+	a.must(!t.open && t.unsealedEffects+t.unsealedBytes == 0, "the transcript of session %d is not sealed", t.Session)
 	last := t.forgotten()
 	var counted transcript
 	for _, p := range t.pages {

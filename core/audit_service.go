@@ -1,3 +1,5 @@
+//go:build assertions
+
 package core
 
 import "github.com/understudy-mq/understudy/core/internal/ledger"
@@ -29,6 +31,7 @@ func (a *audit) service(q *queue) {
 		r := q.ready.top().Head()
 		fitting, _ := a.m.nextFitting(q)
 		tooLarge := fitting == nil && q.first != nil
-		a.must(tooLarge || a.m.isExpired(q, &r, false), "queue %s: %s waits with credit for #%d", q.Name, c.Tag, r.Number)
+		expires := q.expiresAt(&r)
+		a.must(tooLarge || (expires != 0 && expires <= a.m.header.Stamp), "queue %s: %s waits with credit for #%d", q.Name, c.Tag, r.Number)
 	}
 }

@@ -1,3 +1,5 @@
+//go:build assertions
+
 package core
 
 import "slices"

@@ -25,7 +25,7 @@ type binding struct {
 	identity string // the row's key
 	source   *exchange
 
-	changedAt uint64 // see Machine.basisFloor
+	changedAt uint64 // see View.basisFloor
 
 	// queue or exchange is the destination.
 	//
@@ -79,7 +79,7 @@ func (b *binding) dest() route.Dest {
 
 // prepareBinding resolves the source and destination of a bind or unbind. A code other than CodeOK
 // is a refusal; CodeNotFound means that one of them is missing.
-func (m *Machine) prepareBinding(h *channel, x *entry.Binding, toQueue bool) (b *binding, args message.Table, code Code, text string) {
+func (m *View) prepareBinding(h *channel, x *entry.Binding, toQueue bool) (b *binding, args message.Table, code Code, text string) {
 	v := h.session.vhost
 	x.Source, x.Destination = cleanName(x.Source), cleanName(x.Destination)
 	b = &binding{bindingRow: bindingRow{Vhost: v.Vhost, Source: x.Source, Destination: x.Destination, ToQueue: toQueue,

@@ -80,7 +80,7 @@ type Overrun struct {
 }
 
 // Work returns the machine's counts of work.
-func (m *Machine) Work() Work { return m.work }
+func (m *View) Work() Work { return m.work }
 
 func (m *Machine) noteOverrun(o *Overrun, text string) {
 	o.Count++
@@ -175,7 +175,7 @@ func (m *Machine) routed(v *vhost, copies, propertyBytes int) bool {
 }
 
 // tooMuchRouting returns the error text for a message whose routing exceeds the work limit.
-func (m *Machine) tooMuchRouting(v *vhost, exchange string) string {
+func (m *View) tooMuchRouting(v *vhost, exchange string) string {
 	return fmt.Sprintf("routing the message from %s exceeds the work limit of %d steps: "+
 		"use fewer bindings or routing keys, or simpler selectors and patterns", v.named("exchange", exchange), m.budget.message)
 }

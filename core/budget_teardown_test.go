@@ -326,11 +326,12 @@ func (x *tenant) summary() string {
 	live, _ := x.m.Live(0, 1<<40)
 	text := fmt.Sprintln(live, "messages; refusals", x.refusals, "; effects", x.effects[core.EffectDelivered],
 		x.effects[core.EffectConsumerCancelled],
-		x.effects[core.EffectDetached], "; exchanges", len(coretest.Exchanges(x.m, "/")), "; consumers", len(coretest.Consumers(x.m, "/")))
-	for _, q := range coretest.Queues(x.m, "/") {
+		x.effects[core.EffectDetached], "; exchanges", len(coretest.Exchanges(&x.m.View, "/")), "; consumers",
+		len(coretest.Consumers(&x.m.View, "/")))
+	for _, q := range coretest.Queues(&x.m.View, "/") {
 		text += fmt.Sprintln("queue", q.Name, q.Ready, q.Unacknowledged)
 	}
-	for _, s := range coretest.Sessions(x.m, "/") {
+	for _, s := range coretest.Sessions(&x.m.View, "/") {
 		text += fmt.Sprintln("session", s.ID, s.Epoch, s.Attached, s.InFlight)
 	}
 	return text
@@ -347,7 +348,7 @@ func TestEveryTaskHasTheResultOfWorkAtOnce(t *testing.T) {
 					for _, kind := range core.Tasks(m) {
 						kinds[kind] = true
 					}
-					if err := core.Audit(m); err != nil {
+					if err := m.Audit(); err != nil {
 						t.Fatalf("%s, %s: %v", c.name, e.name, err)
 					}
 				}

@@ -193,7 +193,7 @@ func TestWorkInSlicesHasTheSameResult(t *testing.T) {
 	for seed := range uint64(12) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		d := coretest.NewOf(t, core.NewThrifty)
-		d.Audit = core.Audit
+		d.Audit = (*core.Machine).Audit
 		d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v", Name: "/"})
 		refs := []entry.Ref{ref, {Session: 2, Epoch: 1, Channel: 1}}
 		d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: refs[0]}, &entry.ChannelOpen{Ref: refs[1]},
@@ -226,12 +226,12 @@ func TestWorkInSlicesHasTheSameResult(t *testing.T) {
 		if d.Live() != sent[0]+sent[1] {
 			t.Fatalf("seed %d: %d references to %v messages", seed, d.Live(), sent)
 		}
-		for _, q := range coretest.Queues(d.Machine, "/") {
+		for _, q := range coretest.Queues(&d.Machine.View, "/") {
 			if want := bestPolicy(policies, q.Name); q.Policy != want {
 				t.Errorf("seed %d: %s has policy %q, want %q", seed, q.Name, q.Policy, want)
 			}
 		}
-		for _, x := range coretest.Exchanges(d.Machine, "/") {
+		for _, x := range coretest.Exchanges(&d.Machine.View, "/") {
 			if want := bestPolicy(policies, x.Name); x.Policy != want && x.Name != "" {
 				t.Errorf("seed %d: exchange %s has policy %q, want %q", seed, x.Name, x.Policy, want)
 			}

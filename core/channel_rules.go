@@ -10,7 +10,7 @@ var relaxedArguments = []string{argumentDeadExchange, "x-dead-letter-routing-key
 	"x-single-active-consumer", "x-message-ttl"}
 
 // ClientRules returns the group's switches for applications.
-func (m *Machine) ClientRules() entry.ClientRules { return m.header.Clients }
+func (m *View) ClientRules() entry.ClientRules { return m.header.Clients }
 
 func (m *Machine) applyClientRules(x *entry.ClientRules) {
 	if m.has(feature.ClientRules) {

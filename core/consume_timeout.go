@@ -32,7 +32,7 @@ func timeoutSetBy(x *entry.ConsumerTimeout) int64 {
 }
 
 // ConsumerTimeout returns the group's default timeout. If that is off, it is the longest possible one.
-func (m *Machine) ConsumerTimeout() entry.ConsumerTimeout {
+func (m *View) ConsumerTimeout() entry.ConsumerTimeout {
 	return entry.ConsumerTimeout{Millis: m.header.timeout()}
 }
 

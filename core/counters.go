@@ -143,7 +143,7 @@ func (c *Counters) counts() []*uint64 {
 
 // Counters returns a vhost's counters for each node, in no order, and its dead-letter counts. Node
 // 0 has the activity that no client caused.
-func (m *Machine) Counters(vhost string) (list []Counters, deadLettered Buried) {
+func (m *View) Counters(vhost string) (list []Counters, deadLettered Buried) {
 	traffic, letters := m.Traffic(vhost)
 	for i := range traffic {
 		c := &traffic[i].Counters

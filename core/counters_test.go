@@ -69,7 +69,7 @@ func TestCountersCountPublishesAndDeliveries(t *testing.T) {
 	if nobody, _ := countersOf(d.Machine, 0); nobody.QueuesDeleted != 1 || deadLettered != (core.Buried{MaxLength: 1, Arrived: 1}) {
 		t.Errorf("nobody's: %+v, buried %+v, want one queue deleted and one message too many", nobody, deadLettered)
 	}
-	q := coretest.Queues(d.Machine, "/")[0].Counters
+	q := coretest.Queues(&d.Machine.View, "/")[0].Counters
 	if want := (core.QueueCounters{
 		Published:      8,
 		Delivered:      2,
@@ -82,7 +82,7 @@ func TestCountersCountPublishesAndDeliveries(t *testing.T) {
 	}); q != want {
 		t.Errorf("q:\n got %+v\nwant %+v", q, want)
 	}
-	for _, x := range coretest.Exchanges(d.Machine, "/") {
+	for _, x := range coretest.Exchanges(&d.Machine.View, "/") {
 		if want := (core.ExchangeCounters{In: 2, Out: 4, Confirmed: 2}); x.Name == "amq.fanout" && x.Counters != want {
 			t.Errorf("amq.fanout: %+v, want %+v", x.Counters, want)
 		}

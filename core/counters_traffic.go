@@ -34,7 +34,7 @@ type Traffic struct {
 	Counters
 	Copies        uint64 // messages routed, counted once for each queue; in a transaction, at the commit
 	Transactional uint64 // messages received in transactions, on channels without confirms
-	// ByKind has the deliveries by kind of queue; Published is not set. Machine.Traffic sums them into
+	// ByKind has the deliveries by kind of queue; Published is not set. View.Traffic sums them into
 	// Counters.
 	ByKind   [QueueKinds]QueueCounters
 	Protocol entry.Protocol
@@ -239,7 +239,7 @@ func (v *vhost) countDelayed(x *delayed, n int) {
 
 // Traffic is like Counters, but returns an element for each node and protocol, and details the dead
 // letters.
-func (m *Machine) Traffic(vhost string) (list []Traffic, letters DeadLetters) {
+func (m *View) Traffic(vhost string) (list []Traffic, letters DeadLetters) {
 	v := m.vhost[vhost]
 	if v == nil {
 		return nil, letters

@@ -29,7 +29,7 @@ type Unread struct {
 
 // Unread returns up to limit dead letters that each wait for an entry.LetterRead, in the order in
 // which to read them. Effects.Unread signals that there are some.
-func (m *Machine) Unread(limit int) (list []Unread) {
+func (m *View) Unread(limit int) (list []Unread) {
 	vhosts := slices.DeleteFunc(slices.Clone(m.vhosts), func(v *vhost) bool { return v.toRead == 0 })
 	for i, v := range vhosts {
 		share := len(list) + (limit-len(list)+len(vhosts)-i-1)/(len(vhosts)-i) // a fair share, so that no vhost starves

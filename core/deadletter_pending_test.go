@@ -14,7 +14,7 @@ import (
 // before a policy added dead-lettering, so their records must be read.
 func crowd(t *testing.T, n int) *coretest.Driver {
 	d := coretest.NewOf(t, core.NewPausing)
-	d.Audit = core.Audit
+	d.Audit = (*core.Machine).Audit
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
 	d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref}, &entry.QueueDeclare{
 		Ref:       ref,

@@ -61,8 +61,8 @@ func TestLoadingADelayedMessageMakesNoObjectAndCountsItsContents(t *testing.T) {
 				t.Errorf("loading takes %.1f allocations for each message, want at most %v", each, c.allocations)
 			}
 			m, _ := log.load(t)
-			if want := x.m.Fingerprint(); m.Fingerprint() != want || m.Recompute() != want || core.Audit(m) != nil {
-				t.Errorf("a restart changes the state: %v", core.Audit(m))
+			if want := x.m.Fingerprint(); m.Fingerprint() != want || m.Recompute() != want || m.Audit() != nil {
+				t.Errorf("a restart changes the state: %v", m.Audit())
 			}
 		})
 	}

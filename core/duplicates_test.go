@@ -65,7 +65,7 @@ func newDuplicateWalk(t *testing.T, seed uint64) *duplicateWalk {
 	w := &duplicateWalk{r: rand.New(rand.NewPCG(seed, 1)), d: coretest.NewOf(t, core.NewFrugal), tx: ref}
 	w.queues = map[string][]string{}
 	w.tx.Channel++
-	w.d.Audit = core.Audit
+	w.d.Audit = (*core.Machine).Audit
 	w.d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
 	w.d.Batch(1, &entry.Attach{Vhost: "/"})
 	w.d.Batch(1, &entry.ChannelOpen{Ref: ref}, &entry.ChannelOpen{Ref: w.tx}, &entry.TxSelect{Ref: w.tx},
@@ -148,7 +148,7 @@ func TestDeduplicationBehavesAsTheModel(t *testing.T) {
 		w := newDuplicateWalk(t, seed)
 		for i := range operations {
 			w.step()
-			for _, q := range coretest.Queues(w.d.Machine, "/") {
+			for _, q := range coretest.Queues(&w.d.Machine.View, "/") {
 				if q.Ready != len(w.queues[q.Name]) {
 					t.Fatalf("step %d: %s has %d messages, want %q\n%s", i, q.Name, q.Ready, w.queues[q.Name], duplicateWalks.Again(seed))
 				}

@@ -53,7 +53,7 @@ const (
 	// EffectNode: node Node has a new incarnation Incarnation for nonce Request, or with Incarnation 0
 	// is down.
 	EffectNode
-	// EffectLink: Command has changed the group's replication state (Machine.Link), for example by a
+	// EffectLink: Command has changed the group's replication state (View.Link), for example by a
 	// promotion or a fence. After a fence, clients are closed with Text. Every node gets this effect.
 	EffectLink
 	// EffectActive: Active is whether an AMQP 1.0 consumer is now the single active consumer of its
@@ -137,7 +137,7 @@ type Effects struct {
 	// Linked is set if List has an EffectLink, which saves searching for that rare kind. It is also
 	// set with a new Summary, and when the store has replaced the state machine.
 	Linked bool
-	// Unread says that there are dead letters whose records are to be read: Machine.Unread.
+	// Unread says that there are dead letters whose records are to be read: View.Unread.
 	Unread bool
 	// Steps are the trace steps that this node must report. StepsOver counts those dropped beyond
 	// stepsMax.

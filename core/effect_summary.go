@@ -9,7 +9,7 @@ type Summary struct {
 	// Link is the state of replication between clusters. Only Role, Fence, Guard and the three fields
 	// on whether confirms wait for the standby are set.
 	Link     Link
-	Confirms []Confirm     // Machine.Confirms
+	Confirms []Confirm     // View.Confirms
 	Vhosts   []VhostTraits // only for vhosts with at least one trait
 }
 
@@ -30,7 +30,7 @@ func (s *Summary) Traits(vhost string) VhostTraits {
 }
 
 // Summary returns the part of the group's state that nodes without a replica need.
-func (m *Machine) Summary() *Summary {
+func (m *View) Summary() *Summary {
 	l := &m.link
 	s := &Summary{Confirms: m.Confirms(), Link: Link{
 		Role: l.Role, Fence: l.Fence, Guard: l.Guard, Confirms: l.Confirms, ConfirmsFor: l.ConfirmsFor, ConfirmsWhy: l.ConfirmsWhy,
@@ -44,7 +44,7 @@ func (m *Machine) Summary() *Summary {
 }
 
 // Traits returns which of the rarely used features a vhost has.
-func (m *Machine) Traits(vhost string) VhostTraits {
+func (m *View) Traits(vhost string) VhostTraits {
 	t, v := VhostTraits{Name: vhost}, m.vhost[vhost]
 	if v == nil {
 		return t

@@ -21,7 +21,7 @@ import (
 // Count of 1 instead: the node may then answer the requests that depend on nothing that the standby lacks.
 const EffectAdvanced EffectKind = 131
 
-// NoNode is the result of Machine.Occupant for an exact session without a connection.
+// NoNode is the result of View.Occupant for an exact session without a connection.
 const NoNode = math.MaxUint64
 
 // abandonedWait replaces the expiry of an exact session if a healthy node has seen its client's side end the

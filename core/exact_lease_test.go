@@ -51,7 +51,7 @@ func TestALeaseEndsOnlyWhatOthersWaitFor(t *testing.T) {
 		d.Batch(1, append(c.commands, &entry.Advance{Ref: ref, Number: 1, Progress: []byte("progress")})...)
 		abandon(d, ref)
 		passTime(d, 5100)
-		for _, q := range coretest.Queues(d.Machine, "/") {
+		for _, q := range coretest.Queues(&d.Machine.View, "/") {
 			if q.Consumers > 0 || q.Unacknowledged > 0 || q.Exclusive {
 				t.Errorf("%s: after the lease, the queue is %+v", name, q)
 			}
@@ -77,7 +77,7 @@ func TestAKeptSessionTakesNoConnectionsPlaceAndEndsAfterAnHour(t *testing.T) {
 	}
 	abandon(d, entry.Ref{Session: 1, Epoch: 2})
 	passTime(d, 3601_000)
-	if left := coretest.Sessions(d.Machine, "/"); len(left) != 1 {
+	if left := coretest.Sessions(&d.Machine.View, "/"); len(left) != 1 {
 		t.Errorf("the sessions are %+v", left)
 	}
 }
@@ -88,7 +88,7 @@ func TestAUserHasALimitedNumberOfKeptSessions(t *testing.T) {
 	x.control(&entry.NodeDown{Node: 1, Incarnation: 1})
 	x.wait(60_000)
 	x.wait(60_000)
-	kept := slices.DeleteFunc(coretest.Sessions(x.m, "/"), func(s core.SessionInfo) bool { return s.User != "u" || s.Expiry != 30 })
+	kept := slices.DeleteFunc(coretest.Sessions(&x.m.View, "/"), func(s core.SessionInfo) bool { return s.User != "u" || s.Expiry != 30 })
 	if len(kept) != 10_000 {
 		t.Errorf("%d sessions are kept", len(kept))
 	}

@@ -21,7 +21,7 @@ func (v *vhost) findExact(x *entry.AttachLeased) (own, named *session) {
 }
 
 // Stub returns entry.AttachLeased.Stub of the session that x would resume, or "".
-func (m *Machine) Stub(x *entry.AttachLeased) string {
+func (m *View) Stub(x *entry.AttachLeased) string {
 	if v := m.vhost[x.Vhost]; v != nil && isExactKey(x.Key) {
 		if s, _ := v.findExact(x); s != nil {
 			return s.Stub

@@ -19,7 +19,7 @@ func (r *originRow) code(c *rowCoder) {
 	c.u64(&r.Inherited)
 }
 
-func (m *Machine) asOrigin() originRow {
+func (m *View) asOrigin() originRow {
 	if !m.has(feature.ExactResume) {
 		return originRow{}
 	}

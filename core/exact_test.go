@@ -142,7 +142,7 @@ func TestExactSessionsMeetEverythingElse(t *testing.T) {
 		x := &exactStorm{attempts: map[uint64]*exactClient{}}
 		x.storm = &storm{T: t, seed: seed, r: rand.New(rand.NewPCG(seed, 2)), walks: exactStorms, calm: calm{off: true}}
 		x.d = coretest.NewOf(x, pick(x, core.New, core.NewThrifty, core.NewNarrow, core.NewSliced(600, 10)))
-		x.d.Audit = core.Audit
+		x.d.Audit = (*core.Machine).Audit
 		x.d.Watch = x.observe
 		x.storm.storm(0)
 		r := &relocation{from: x.d, to: x.d, origin: entry.CopyKey{ID: "v1"}}
@@ -175,7 +175,7 @@ func newExactSession(t *testing.T, machine func(uint64) *core.Machine) *coretest
 
 func newSessionBy(t *testing.T, machine func(uint64) *core.Machine, attach entry.Command) *coretest.Driver {
 	d := coretest.NewOf(t, machine)
-	d.Audit = core.Audit
+	d.Audit = (*core.Machine).Audit
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.NodeUp{Node: 2, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
 	d.Batch(1, attach)
 	d.Batch(1, &entry.ChannelOpen{Ref: ref}, &entry.QueueDeclare{Ref: ref, Name: "q", Durable: true})

@@ -39,7 +39,7 @@ type exchange struct {
 	// Invariant: it has exactly the bindings from the exchange that are not idle, by destination.
 	owners map[route.Dest]*binding
 
-	changedAt uint64 // see Machine.basisFloor
+	changedAt uint64 // see View.basisFloor
 }
 
 func (x *exchange) key(dst []byte) []byte {

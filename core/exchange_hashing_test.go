@@ -46,7 +46,7 @@ func TestHashingExchangesKeepTheirMappingsInEveryCopy(t *testing.T) {
 	exchanges := []string{"old-consistent", "old-modulus", "new-consistent", "new-modulus"}
 	for seed := range uint64(5) {
 		r, d := rand.New(rand.NewPCG(seed, 0)), coretest.NewReleased(t)
-		d.Audit = core.Audit
+		d.Audit = (*core.Machine).Audit
 		d.Control(&entry.LevelRaise{Level: 4}, &entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
 		d.Batch(1, &entry.Attach{Vhost: "/", User: "u"}, &entry.ChannelOpen{Ref: ref})
 		bindAtRandom(d, r, exchanges[0], exchanges[1])

@@ -2,9 +2,6 @@ package core
 
 import "reflect"
 
-// Audit checks a Machine's invariants.
-func Audit(m *Machine) error { return auditMachine(m) }
-
 // DigestOfKey returns the digest by which a queue knows the key of a message group.
 func DigestOfKey(key []byte, ok bool) uint64 { return digestOfKey(key, ok) }
 

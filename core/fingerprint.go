@@ -56,7 +56,7 @@ func flightHash(h *channel, tag uint64, r *ledger.Record) uint64 {
 
 // rowHash returns an object's contribution to the fingerprint, which is 0 for deleted and local
 // objects.
-func (m *Machine) rowHash(o object) uint64 {
+func (m *View) rowHash(o object) uint64 {
 	t := o.state()
 	if t.gone || t.local {
 		return 0
@@ -153,10 +153,10 @@ func (m *Machine) settleRows() {
 
 // Fingerprint is a hash of the replicated state: equal states have equal fingerprints, however they
 // were reached. It is maintained incrementally and costs nothing to read.
-func (m *Machine) Fingerprint() uint64 { return m.fingerprint }
+func (m *View) Fingerprint() uint64 { return m.fingerprint }
 
 // Recompute is Fingerprint from scratch, in time proportional to the state.
-func (m *Machine) Recompute() uint64 {
+func (m *View) Recompute() uint64 {
 	sum := uint64(0)
 	m.each(func(o object) {
 		if h, ok := o.(*channel); ok {
@@ -168,7 +168,7 @@ func (m *Machine) Recompute() uint64 {
 }
 
 // refHashes returns the sum of the hashes of ready messages and deliveries in flight.
-func (m *Machine) refHashes() uint64 {
+func (m *View) refHashes() uint64 {
 	sum := uint64(0)
 	for _, v := range m.vhosts {
 		for q := range v.queues.all() {
@@ -188,7 +188,7 @@ func (m *Machine) refHashes() uint64 {
 }
 
 // each visits every row of the state. For a packed row, it may pass a copy that is valid only during the visit.
-func (m *Machine) each(visit func(object)) {
+func (m *View) each(visit func(object)) {
 	m.eachUnpacked(visit)
 	for _, v := range m.vhosts {
 		v.eachPackedAnnotations(visit)
@@ -201,7 +201,7 @@ func (m *Machine) each(visit func(object)) {
 }
 
 // eachUnpacked visits the objects of the state, except those of packed delayed messages.
-func (m *Machine) eachUnpacked(visit func(object)) {
+func (m *View) eachUnpacked(visit func(object)) {
 	visit(&m.header)
 	visit(&m.local)
 	visit(&m.link)

@@ -206,7 +206,7 @@ type FragmentUse struct {
 
 // FragmentUse describes the clients of a vhost's fragment in this group. clientID is the digest of
 // a client id whose connections are to be counted, or "".
-func (m *Machine) FragmentUse(vhost, clientID string) FragmentUse {
+func (m *View) FragmentUse(vhost, clientID string) FragmentUse {
 	v := m.vhost[vhost]
 	if v == nil {
 		return FragmentUse{MaxConnections: none}

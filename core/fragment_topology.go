@@ -104,7 +104,7 @@ func (m *Machine) applyToFragment(cmd entry.Command) bool {
 func senderOf(cmd entry.Command) *entry.Ref { return cmd.(interface{ Sender() *entry.Ref }).Sender() }
 
 // fragmentByID returns this group's fragment of a vhost, or nil.
-func (m *Machine) fragmentByID(id string) *vhost {
+func (m *View) fragmentByID(id string) *vhost {
 	if v := m.vhostByID(id); v != nil && !v.Deleted && v.fragmented() {
 		return v
 	}
@@ -336,7 +336,7 @@ type FragmentState struct {
 }
 
 // FragmentState returns the state of this group's fragment of the vhost with an id.
-func (m *Machine) FragmentState(id string) FragmentState {
+func (m *View) FragmentState(id string) FragmentState {
 	v := m.fragmentByID(id)
 	if v == nil {
 		return FragmentState{}
@@ -347,7 +347,7 @@ func (m *Machine) FragmentState(id string) FragmentState {
 
 // TopologyChanges returns the TopologyCopy commands after a version, or none if the fragment no
 // longer has them. It stops at the limits count and bytes.
-func (m *Machine) TopologyChanges(id string, version uint64, count, bytes int) (commands []byte) {
+func (m *View) TopologyChanges(id string, version uint64, count, bytes int) (commands []byte) {
 	v := m.fragmentByID(id)
 	if v == nil {
 		return nil

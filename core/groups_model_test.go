@@ -134,7 +134,7 @@ type groupProgram struct {
 func newGroupProgram(t *testing.T, seed uint64, seen map[string]int) *groupProgram {
 	x := &storm{T: t, seed: seed, r: rand.New(rand.NewPCG(seed, 2)), walks: groupWalks}
 	x.d = coretest.New(x)
-	x.d.Audit = core.Audit
+	x.d.Audit = (*core.Machine).Audit
 	p := &groupProgram{storm: x, seen: seen, retry: pick(x, int64(0), 50), ttl: pick(x, int64(0), 0, 300), maxLength: 1000}
 	if p.retry == 0 && x.coin(2) { // the model ends the retries of a Tick at once, and cannot tell which ones overflow
 		p.maxLength = 6

@@ -206,7 +206,7 @@ func (a *groupApplication) finish(step func(*groupWorker)) {
 func TestWorkersFinishEachGroupInOrder(t *testing.T) {
 	orderWalks.Run(func(seed uint64, operations int) {
 		a := newGroupApplication(t, orderWalks, seed)
-		a.d.Audit = core.Audit
+		a.d.Audit = (*core.Machine).Audit
 		a.apply(0, &entry.QuorumRules{RequeueToBack: a.coin(2), NackCounts: a.coin(2), HasLimit: true, Limit: -1})
 		a.declare(pick(a, 1, 2, 5, 20), "x-delayed-retry-type", pick(a, "disabled", "failed", "all"), "x-delayed-retry-min", int32(10),
 			"x-consumer-timeout", int32(workerTimeoutMillis), "x-consumer-timeout-action", pick(a, "close", "release"))

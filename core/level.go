@@ -9,7 +9,7 @@ import (
 )
 
 // has reports whether a change of behaviour applies at the group's feature level.
-func (m *Machine) has(g feature.Gate) bool { return g.In(m.header.Level) }
+func (m *View) has(g feature.Gate) bool { return g.In(m.header.Level) }
 
 // has reports whether a change of behaviour applies at the feature level of the vhost's group.
 func (v *vhost) has(g feature.Gate) bool { return g.In(v.header.Level) }
@@ -90,7 +90,7 @@ func (m *Machine) reinterpret(v *vhost, from uint64) {
 }
 
 // Level is the feature level that may be needed to read the group's log from here on.
-func (m *Machine) Level() uint64 { return m.header.Level }
+func (m *View) Level() uint64 { return m.header.Level }
 
 // loadHeader loads the header row, and fails if the state needs a newer feature level.
 func (m *Machine) loadHeader(c *rowCoder) {
@@ -127,7 +127,7 @@ func (r Rise) Command(cluster string) entry.Command {
 
 // Rise returns the scheduled rise of the feature level, which is cleared when a node's supported
 // level changes. Only the system group has it.
-func (m *Machine) Rise() (r Rise) {
+func (m *View) Rise() (r Rise) {
 	if list := m.local.Addresses; len(list) > 0 && isRise(list[0]) {
 		r.Level = list[0].Level
 		r.From, _ = strconv.ParseInt(list[0].Address, 10, 64)

@@ -210,7 +210,7 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 		return retainedCount(d)
 	},
 	"number of deliveries in flight": func(_ *testing.T, d *coretest.Driver) any {
-		return coretest.Queues(d.Machine, "/")[0].Unacknowledged
+		return coretest.Queues(&d.Machine.View, "/")[0].Unacknowledged
 	},
 	"a message is flagged": func(_ *testing.T, d *coretest.Driver) any {
 		fresh, total := unflagged(d.Machine)

@@ -92,7 +92,7 @@ func (m *Machine) checkConsumers(h *channel) (Code, string) {
 	return CodeNotAllowed, fmt.Sprintf("reached maximum (%d) of consumers per channel", m.bounds.consumers)
 }
 
-func (m *Machine) checkCopies(n int) (Code, string) {
+func (m *View) checkCopies(n int) (Code, string) {
 	if n <= m.bounds.copies {
 		return CodeOK, ""
 	}

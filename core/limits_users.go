@@ -29,7 +29,7 @@ func DefaultQuotas() entry.Quotas { return ourQuotas }
 const smallStoredBytesMax = 1 << 10
 
 // Quotas returns the group's limits for each user. They apply from feature.UserQuotas on.
-func (m *Machine) Quotas() entry.Quotas {
+func (m *View) Quotas() entry.Quotas {
 	set := &m.header.Quotas
 	return entry.Quotas{
 		ParkedSessions: cmp.Or(set.ParkedSessions, ourQuotas.ParkedSessions),

@@ -14,7 +14,7 @@ import (
 // withQuotas returns an audited state machine with the vhost "/".
 func withQuotas(t *testing.T, quotas entry.Quotas) *coretest.Driver {
 	d := started(t)
-	d.Audit = core.Audit
+	d.Audit = (*core.Machine).Audit
 	d.Control(&quotas)
 	return d
 }

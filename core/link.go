@@ -156,7 +156,7 @@ func LocalRow(key []byte) bool {
 }
 
 // Link returns the group's replication state.
-func (m *Machine) Link() Link {
+func (m *View) Link() Link {
 	l := &m.link.linkRow
 	return Link{
 		Role: l.Role, Generation: l.Generation, Source: l.Source, SourceGeneration: l.SourceGeneration,
@@ -172,7 +172,7 @@ func EmptyFingerprint() uint64 { return New(0).Fingerprint() }
 
 // Standing returns whether the group is a standby, the last replayed index of the primary's log,
 // and Link.Since.
-func (m *Machine) Standing() (standby bool, position, since uint64) {
+func (m *View) Standing() (standby bool, position, since uint64) {
 	return m.link.Role == RoleStandby, m.link.Position.Index, m.link.Since
 }
 

@@ -50,7 +50,7 @@ const defaultMaxLag = 5000
 // Confirms lists the vhosts whose confirms wait for a standby in some way. Under automatic failover
 // it returns GuardedConfirms. Otherwise, if the cluster's mode makes confirms wait, the list begins with that mode
 // for the vhost "". So a group waits for the standby before it gets its first vhost.
-func (m *Machine) Confirms() []Confirm {
+func (m *View) Confirms() []Confirm {
 	if m.link.Guard.On() {
 		return m.GuardedConfirms()
 	}
@@ -68,7 +68,7 @@ func (m *Machine) Confirms() []Confirm {
 }
 
 // SessionVhost is the vhost of a session, "" if it is not there.
-func (m *Machine) SessionVhost(id uint64) string {
+func (m *View) SessionVhost(id uint64) string {
 	if s := m.session[id]; s != nil {
 		return s.vhost.Name
 	}
@@ -76,7 +76,7 @@ func (m *Machine) SessionVhost(id uint64) string {
 }
 
 // SessionInFlight returns how many deliveries of a session are not settled.
-func (m *Machine) SessionInFlight(id uint64) int {
+func (m *View) SessionInFlight(id uint64) int {
 	if s := m.session[id]; s != nil {
 		return s.inFlight()
 	}
@@ -84,7 +84,7 @@ func (m *Machine) SessionInFlight(id uint64) int {
 }
 
 // StreamVhost returns the vhost of a stream (Kept.Stream), or "" if that vhost is gone.
-func (m *Machine) StreamVhost(stream uint64) string {
+func (m *View) StreamVhost(stream uint64) string {
 	for _, v := range m.vhosts {
 		if uint64(v.Vhost) == stream>>32 {
 			return v.Name
@@ -95,7 +95,7 @@ func (m *Machine) StreamVhost(stream uint64) string {
 
 // Applying returns the index of the entry that was last passed to Apply, or 0 if there was none
 // since the machine was loaded.
-func (m *Machine) Applying() uint64 { return m.index }
+func (m *View) Applying() uint64 { return m.index }
 
 // confirm returns a vhost's confirm settings.
 func (s modeSources) confirm(vhost string) Confirm {

@@ -19,7 +19,7 @@ type ContentName struct {
 
 // NamedContents visits the contents of all queued, delivered, delayed and retained messages, once for each reference. It
 // takes time proportional to the state.
-func (m *Machine) NamedContents(visit func(ContentName, message.Loc)) {
+func (m *View) NamedContents(visit func(ContentName, message.Loc)) {
 	for _, v := range m.vhosts {
 		v.namedContents(visit)
 	}

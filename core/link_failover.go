@@ -52,7 +52,7 @@ func (f *failoverRow) code(c *rowCoder) {
 }
 
 // Register returns a named value that entry.LinkRegister has stored, and its revision, or "" and 0.
-func (m *Machine) Register(name string) (value string, revision uint64) {
+func (m *View) Register(name string) (value string, revision uint64) {
 	if i := m.link.registerIndex(name); i >= 0 {
 		return m.link.Registers[i].Value, m.link.Registers[i].Revision
 	}
@@ -108,7 +108,7 @@ func (m *Machine) applyLinkGuard(x *entry.LinkGuard) {
 // GuardedConfirms returns every vhost's confirm mode under automatic failover. Its default is sync.
 // A policy or a cluster mode of async is the operator's consent to loss, and acts as bounded.
 // A Degrade of 0 stands for failover's default.
-func (m *Machine) GuardedConfirms() (list []Confirm) {
+func (m *View) GuardedConfirms() (list []Confirm) {
 	cluster := m.chosenMode()
 	for _, v := range m.vhosts {
 		if m.vhost[v.Name] == v {

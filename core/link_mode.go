@@ -81,7 +81,7 @@ func (v *vhost) modeSources(cluster message.Table) modeSources {
 	return append(sources, cluster)
 }
 
-func (m *Machine) clusterMode() message.Table {
+func (m *View) clusterMode() message.Table {
 	if m.header.ClusterMode == DefaultMode {
 		return message.Table{{Key: policyConfirm, Value: ConfirmSync.String()}}
 	}
@@ -89,7 +89,7 @@ func (m *Machine) clusterMode() message.Table {
 }
 
 // chosenMode is clusterMode without DefaultMode, in whose place automatic failover has defaults of its own.
-func (m *Machine) chosenMode() message.Table {
+func (m *View) chosenMode() message.Table {
 	if m.header.ClusterMode == DefaultMode {
 		return nil
 	}
@@ -98,12 +98,12 @@ func (m *Machine) chosenMode() message.Table {
 }
 
 // clusterWaits reports whether the cluster's mode makes confirms wait for a standby.
-func (m *Machine) clusterWaits() bool {
+func (m *View) clusterWaits() bool {
 	return modeSources{m.clusterMode()}.confirm("").Mode != ConfirmAsync
 }
 
 // ReplicationMode returns the Definition of the group's entry.ReplicationMode.
-func (m *Machine) ReplicationMode() string { return m.header.ClusterMode }
+func (m *View) ReplicationMode() string { return m.header.ClusterMode }
 
 // CheckReplicationMode returns an error unless a field table is a valid entry.ReplicationMode.Definition.
 func CheckReplicationMode(definition []byte) error {
@@ -149,7 +149,7 @@ func (m *Machine) applyReplicationMode(x *entry.ReplicationMode) {
 }
 
 // ModePolicy returns the name and the pattern of the policy that sets a vhost's replication mode, or empty strings.
-func (m *Machine) ModePolicy(vhost string) (name, pattern string) {
+func (m *View) ModePolicy(vhost string) (name, pattern string) {
 	if v := m.vhost[vhost]; v != nil {
 		own, operator := v.modePolicies()
 		for _, p := range []*policy{operator, own} {
@@ -175,7 +175,7 @@ type Waiting struct {
 }
 
 // Waiting returns the Waiting of a vhost.
-func (m *Machine) Waiting(vhost string) Waiting {
+func (m *View) Waiting(vhost string) Waiting {
 	waits := m.link.Confirms != entry.GateOff && slices.ContainsFunc(m.Confirms(), func(c Confirm) bool { return c.Vhost == vhost })
 	return Waiting{Waits: waits, Alone: waits && !m.link.Guard.On() && !m.clusterWaits()}
 }

@@ -52,9 +52,9 @@ func TestAPromotionMakesItsNodeReadTheBindingsOfReportsAgain(t *testing.T) {
 
 func TestAPromotionEndsAnonymousSessionsAndReturnsTheirDeliveries(t *testing.T) {
 	_, s := promoted(t)
-	queues := coretest.Queues(s.Machine, "/")
-	if len(queues) != 1 || queues[0].Ready != 2 || queues[0].Unacknowledged != 0 || len(coretest.Sessions(s.Machine, "/")) > 0 {
-		t.Errorf("queues %+v, sessions %+v", queues, coretest.Sessions(s.Machine, "/"))
+	queues := coretest.Queues(&s.Machine.View, "/")
+	if len(queues) != 1 || queues[0].Ready != 2 || queues[0].Unacknowledged != 0 || len(coretest.Sessions(&s.Machine.View, "/")) > 0 {
+		t.Errorf("queues %+v, sessions %+v", queues, coretest.Sessions(&s.Machine.View, "/"))
 	}
 	if got, want := s.Machine.Recompute(), s.Machine.Fingerprint(); got != want {
 		t.Errorf("the fingerprint is kept up wrongly: %x, not %x", want, got)
@@ -169,12 +169,12 @@ func TestAPromotedClusterHasItsPrimarysUsersSettingsAndTimers(t *testing.T) {
 		len(m.Policies("/")) != 1 || m.Vhosts()[0].MaxQueues != 7 {
 		t.Errorf("users %+v, permissions %+v, policies %+v, vhosts %+v", m.Users(), m.Permissions(), m.Policies("/"), m.Vhosts())
 	}
-	if q := coretest.Queues(m, "/")[0]; q.Ready != 0 || m.NextDeadline() == 0 {
+	if q := coretest.Queues(&m.View, "/")[0]; q.Ready != 0 || m.NextDeadline() == 0 {
 		t.Fatalf("%d messages are ready, due is %d", q.Ready, m.NextDeadline())
 	}
 	s.Stamp = d.Stamp + 1000
 	s.Own(&entry.Tick{})
-	if q := coretest.Queues(m, "/")[0]; q.Ready != 1 {
+	if q := coretest.Queues(&m.View, "/")[0]; q.Ready != 1 {
 		t.Errorf("%d messages are ready after the delay", q.Ready)
 	}
 }

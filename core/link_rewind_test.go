@@ -39,9 +39,9 @@ func TestARewoundPrimaryReplaysThePromotion(t *testing.T) {
 	if l.Role != core.RoleStandby || l.Rewound || l.Generation != (entry.Generation{}) || l.SourceGeneration != promotion.Generation {
 		t.Errorf("link %+v", l)
 	}
-	if queues := coretest.Queues(back.Machine, "/"); len(queues) != 1 || queues[0].Ready != 2 ||
-		len(coretest.Sessions(back.Machine, "/")) > 0 {
-		t.Errorf("queues %+v, sessions %+v", queues, coretest.Sessions(back.Machine, "/"))
+	if queues := coretest.Queues(&back.Machine.View, "/"); len(queues) != 1 || queues[0].Ready != 2 ||
+		len(coretest.Sessions(&back.Machine.View, "/")) > 0 {
+		t.Errorf("queues %+v, sessions %+v", queues, coretest.Sessions(&back.Machine.View, "/"))
 	}
 	if s.Machine.Stamp() != back.Machine.Stamp() {
 		t.Errorf("stamps %d and %d", s.Machine.Stamp(), back.Machine.Stamp())
@@ -64,7 +64,7 @@ func TestAPrimaryThatIsRewoundToADrainPassesTheAudit(t *testing.T) {
 	d := started(t)
 	d.Control(&entry.LinkDrain{Cluster: coretest.SourceCluster, Switch: "s", Millis: 60_000})
 	d.Batch(1, &entry.Consume{Ref: ref, Queue: "q", Tag: "c"}, publish("waits"))
-	if err := core.Audit(d.Rewound(promotion.Generation).Machine); err != nil {
+	if err := d.Rewound(promotion.Generation).Machine.Audit(); err != nil {
 		t.Error(err)
 	}
 	changePlaces(d)

@@ -9,7 +9,7 @@ import (
 // This file has the read-only queries for analysing a former primary's unreplicated entries.
 
 // SessionByID describes a session, and reports whether it exists.
-func (m *Machine) SessionByID(id uint64) (SessionInfo, bool) {
+func (m *View) SessionByID(id uint64) (SessionInfo, bool) {
 	if s := m.session[id]; s != nil {
 		return s.info(), true
 	}
@@ -17,7 +17,7 @@ func (m *Machine) SessionByID(id uint64) (SessionInfo, bool) {
 }
 
 // DeliveryQueue returns the queue of a delivery in flight, or "" if either is gone.
-func (m *Machine) DeliveryQueue(session uint64, channel uint16, tag uint64) string {
+func (m *View) DeliveryQueue(session uint64, channel uint16, tag uint64) string {
 	s := m.session[session]
 	if s == nil {
 		return ""
@@ -32,7 +32,7 @@ func (m *Machine) DeliveryQueue(session uint64, channel uint16, tag uint64) stri
 
 // PullDestination returns the vhost and the queue for which a message from another fragment is
 // meant, each "" if it is gone.
-func (m *Machine) PullDestination(x *entry.PullAccept) (vhost, queue string) {
+func (m *View) PullDestination(x *entry.PullAccept) (vhost, queue string) {
 	at, ok := searchVhost(m.vhosts, x.Vhost)
 	if !ok {
 		return "", ""
@@ -46,7 +46,7 @@ func (m *Machine) PullDestination(x *entry.PullAccept) (vhost, queue string) {
 
 // EachQueued visits every message that is ready in a queue or in flight from one, in no order. Its
 // work is not bounded, so use it only on a state machine that serves no clients.
-func (m *Machine) EachQueued(visit func(queue string, record message.Loc)) {
+func (m *View) EachQueued(visit func(queue string, record message.Loc)) {
 	for _, v := range m.vhosts {
 		for q := range v.queues.all() {
 			q.ready.each(func(r ready.Ref) { visit(q.Name, message.Loc(r.Loc)) })
@@ -69,7 +69,7 @@ func (m *Machine) EachQueued(visit func(queue string, record message.Loc)) {
 // HasPublish reports whether this promoted group has taken a publish with the dedup id or sequence
 // of x from the named session that former describes. known is false if the group cannot tell: the
 // session has ended, or its window may have dropped the id.
-func (m *Machine) HasPublish(former *SessionInfo, x *entry.Publish) (has, known bool) {
+func (m *View) HasPublish(former *SessionInfo, x *entry.Publish) (has, known bool) {
 	v := m.vhost[former.Vhost]
 	if v == nil {
 		return false, false
@@ -90,7 +90,7 @@ func (m *Machine) HasPublish(former *SessionInfo, x *entry.Publish) (has, known 
 
 // windowSpansPromotion reports whether a session still remembers the deduplication id of every
 // publish since the promotion. The oldest ids are forgotten first.
-func (m *Machine) windowSpansPromotion(s *session) bool {
+func (m *View) windowSpansPromotion(s *session) bool {
 	if len(s.windows) > 0 && s.windows[0].Stamp < m.link.Stamp {
 		return true
 	}

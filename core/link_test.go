@@ -252,10 +252,10 @@ func fenced(t coretest.TB) *coretest.Driver {
 
 func TestNothingCountsBehindAFence(t *testing.T) {
 	d := fenced(t)
-	before := fmt.Sprintf("%+v", coretest.Queues(d.Machine, "/"))
+	before := fmt.Sprintf("%+v", coretest.Queues(&d.Machine.View, "/"))
 	fx := d.Batch(1, publish("late"), &entry.Settle{Ref: ref, First: 1, Last: 1}, &entry.Get{Ref: ref, Queue: "q"},
 		&entry.QueueDeclare{Ref: ref, Name: "late"}, &entry.Attach{Vhost: "/", Request: 5}, &entry.Detach{Ref: ref})
-	if got := fmt.Sprintf("%+v", coretest.Queues(d.Machine, "/")); got != before {
+	if got := fmt.Sprintf("%+v", coretest.Queues(&d.Machine.View, "/")); got != before {
 		t.Errorf("behind the fence the state became %s, it was %s", got, before)
 	}
 	if len(fx) != 1 || fx[0].Kind != core.EffectRefused || fx[0].Code != core.CodeConnectionForced || fx[0].Request != 5 ||
@@ -277,7 +277,7 @@ func TestThePrimaryResumesAfterItsFenceIsCancelled(t *testing.T) {
 		t.Fatal("the fence fell with another switch")
 	}
 	d.Control(&entry.LinkFenceCancel{Cluster: coretest.SourceCluster, Switch: "s"})
-	if q := coretest.Queues(d.Machine, "/")[0]; q.Ready != 2 || q.Unacknowledged != 0 {
+	if q := coretest.Queues(&d.Machine.View, "/")[0]; q.Ready != 2 || q.Unacknowledged != 0 {
 		t.Errorf("the sessions of clients that were closed still hold messages: %+v", q)
 	}
 	d.Batch(1, &entry.Attach{Vhost: "/"})
@@ -317,7 +317,7 @@ func TestADrainHoldsDeliveriesButNotAcknowledgements(t *testing.T) {
 	if len(only(fx, core.EffectDelivered)) > 0 || len(only(fx, core.EffectGot)) > 0 {
 		t.Errorf("delivered during a drain: %+v", fx)
 	}
-	if got := coretest.Queues(d.Machine, "/")[0].Unacknowledged; got != 0 {
+	if got := coretest.Queues(&d.Machine.View, "/")[0].Unacknowledged; got != 0 {
 		t.Errorf("%d deliveries are unsettled, the acknowledgement did not count", got)
 	}
 	if got, want := d.Machine.NextDeadline(), d.Stamp+100; got != want {

@@ -104,7 +104,7 @@ func (l *liveness) removeParts(parts []message.Part) {
 // to. Ready messages, deliveries and parts of large messages count; a record in three queues counts
 // three times. It is cheap because it uses buckets of 16 entries, so it may overcount at both ends,
 // but never undercounts. Buckets entirely below the floor count as zero.
-func (m *Machine) Live(from, to uint64) (references int, bytes int64) {
+func (m *View) Live(from, to uint64) (references int, bytes int64) {
 	l := &m.live
 	if from >= to || len(l.buckets) == 0 {
 		return 0, 0
@@ -122,7 +122,7 @@ func (m *Machine) Live(from, to uint64) (references int, bytes int64) {
 // Contents visits the message contents that the state refers to in a range of log entries, once per
 // reference: a record that three queues hold is visited three times. Unlike Live it is exact, and
 // takes time proportional to the state.
-func (m *Machine) Contents(from, to uint64, visit func(loc message.Loc, size uint32)) {
+func (m *View) Contents(from, to uint64, visit func(loc message.Loc, size uint32)) {
 	if from >= to {
 		return
 	}
@@ -133,12 +133,12 @@ func (m *Machine) Contents(from, to uint64, visit func(loc message.Loc, size uin
 	})
 }
 
-func (m *Machine) contents(visit func(loc message.Loc, size uint32)) {
+func (m *View) contents(visit func(loc message.Loc, size uint32)) {
 	m.contentsWith((*vhost).eachDelayed, visit)
 }
 
 // contentsWith is like contents, but has only the delayed messages that eachDelayed visits.
-func (m *Machine) contentsWith(eachDelayed func(*vhost, func(*delayed)), visit func(loc message.Loc, size uint32)) {
+func (m *View) contentsWith(eachDelayed func(*vhost, func(*delayed)), visit func(loc message.Loc, size uint32)) {
 	parts := func(list []message.Part) {
 		for i := range list {
 			visit(list[i].Loc, list[i].Size)

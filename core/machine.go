@@ -8,16 +8,35 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
-// Machine is the state of one Raft group's vhosts. Its objects have their replicated fields in a
-// row struct, such as queueRow. All other fields are derived from rows, and Loaded rebuilds them.
+// Machine is the state of one Raft group together with the means to change it. Only the code that
+// applies entries has one. All other code gets its View.
+type Machine struct {
+	View
+	current
+	scratch
+
+	dirty         []object // changed since the last checkpoint
+	dirtyMessages int      // the objects in dirty that belong to single messages
+
+	loading loading
+}
+
+// View is the state of one Raft group's vhosts. Its methods change nothing that is replicated, and
+// it has no way back to its Machine. They may fill caches, so a View has the concurrency of a Machine.
+//
+// Its objects have their replicated fields in a row struct, such as queueRow. All other fields are
+// derived from rows, and Loaded rebuilds them.
 //
 // Invariants in the comments on fields hold between any two entries, though not within one. Those
 // that count messages or consumers do not hold in the incomplete copy of a moving vhost. The
-// scripts and the random tests check them after every entry; see auditMachine.
-type Machine struct {
+// scripts and the random tests check them after every entry; see Audit.
+type View struct {
 	config
+
+	index uint64 // of the entry that is being applied, or else of the last one
 
 	header header
 	local  local
@@ -65,9 +84,6 @@ type Machine struct {
 	// Invariant: equal to Recompute().
 	fingerprint uint64
 
-	dirty         []object // changed since the last checkpoint
-	dirtyMessages int      // the objects in dirty that belong to single messages
-
 	// live counts the references to message contents in the log, so that the store knows which
 	// contents it must keep.
 	//
@@ -92,10 +108,10 @@ type Machine struct {
 	shortExpiries []shortExpiry
 
 	agenda
-	current
-	scratch
 
-	loading loading
+	// Reused memory, which reads need too.
+	coder   rowCoder
+	hashing []byte
 }
 
 // config does not change while entries are applied.
@@ -137,7 +153,6 @@ type agenda struct {
 // Invariant: between entries, touched, waiting, owing and doomed are empty, and data, fx, resumed
 // and standIn.channel are nil.
 type current struct {
-	index     uint64
 	data      []byte
 	fx        *Effects
 	fence     *Fence     // of the cluster that wrote the entry
@@ -176,11 +191,16 @@ type current struct {
 	standIn    standIn
 }
 
+// atRest reports whether nothing is left of the entry's commands.
+func (m *Machine) atRest() bool {
+	pending := len(m.touched) + len(m.unsealed) + len(m.waiting) + len(m.owing) + len(m.doomed)
+	return pending == 0 && m.resumed == nil && m.standIn.channel == nil
+}
+
 // scratch is reused memory, so that a message needs no allocation.
 type scratch struct {
 	queuePool ready.Pool
 	tagPool   ledger.Pool
-	coder     rowCoder
 
 	// Each of these is filled by the function that decodes its command, which then passes it on as a
 	// parameter. No other function reads the field.
@@ -188,7 +208,6 @@ type scratch struct {
 	settle  entry.Settle
 	written entry.Written
 
-	hashing          []byte
 	laterRoutes      []uint32             // buffer for the queue ids of a delayed or committed message
 	deadLetterRoutes []uint32             // buffer for the queue ids of a dead letter
 	unread           bool                 // the router asked for a dead letter's headers, which are not read yet
@@ -197,11 +216,11 @@ type scratch struct {
 
 // New returns the empty state of a group.
 func New(group uint64) *Machine {
-	m := &Machine{
+	m := &Machine{View: View{
 		config:  config{group: group, bounds: ourBounds, budget: ourBudget, reads: entry.Level, sides: sideTables},
 		vhost:   make(map[string]*vhost),
 		session: make(map[uint64]*session),
-	}
+	}}
 	m.local.local, m.link.local = true, true
 	m.muted = mutedFence()
 	m.queuesChangedAt = new([changeSlots]uint64)
@@ -214,18 +233,18 @@ func New(group uint64) *Machine {
 }
 
 // Group returns the id of the Raft group.
-func (m *Machine) Group() uint64 { return m.group }
+func (m *View) Group() uint64 { return m.group }
 
 // ClusterID returns the cluster's UUID, or "" before ClusterInit.
-func (m *Machine) ClusterID() string { return m.local.ClusterID }
+func (m *View) ClusterID() string { return m.local.ClusterID }
 
 // Stamp returns the timestamp of the newest applied entry, in Unix milliseconds.
-func (m *Machine) Stamp() int64 { return m.header.Stamp }
+func (m *View) Stamp() int64 { return m.header.Stamp }
 
 // Incarnation returns a node's registration: its newest incarnation, the nonce of its process and
 // the sequence number of its last applied batch. The nonce is 0 if the node is marked down. All
 // three are 0 for an unknown node.
-func (m *Machine) Incarnation(node uint64) (incarnation, nonce, seq uint64) {
+func (m *View) Incarnation(node uint64) (incarnation, nonce, seq uint64) {
 	n := m.node(node)
 	switch {
 	case n == nil:
@@ -299,6 +318,7 @@ func (m *Machine) run(index uint64, data []byte, r entry.Reader, fx *Effects) (e
 		m.sealTranscripts()
 	}
 	m.settleRows()
+	invariant.Check(err != nil || m.atRest(), "an entry has left work that only its own commands would do")
 	m.data = nil
 	m.fx = nil
 	m.batch = entry.Batch{}

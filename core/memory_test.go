@@ -284,8 +284,8 @@ func TestPackingChangesNeitherTheStateNorTheWorkOfABacklog(t *testing.T) {
 				if side == 0 {
 					continue
 				}
-				if m, _ := rows.load(t); m.Fingerprint() != x.m.Fingerprint() || core.Audit(m) != nil {
-					t.Fatalf("level %d: a restart changes the state: %v", level, core.Audit(m))
+				if m, _ := rows.load(t); m.Fingerprint() != x.m.Fingerprint() || m.Audit() != nil {
+					t.Fatalf("level %d: a restart changes the state: %v", level, m.Audit())
 				}
 			}
 			x.each(n, func(int) entry.Command { return publishTo("later", "", table("x-delay", int32(60_000))) })

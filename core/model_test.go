@@ -556,7 +556,7 @@ func (m *model) compare(x *core.Machine) {
 		}
 	}
 	var got, want []string
-	for _, q := range coretest.Queues(x, "/") {
+	for _, q := range coretest.Queues(&x.View, "/") {
 		got = append(got, fmt.Sprintf("%s ready=%d unacked=%d", q.Name, q.Ready, q.Unacknowledged))
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.queues)) {

@@ -17,7 +17,7 @@ import (
 func TestAMovedMessageExistsExactlyOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := coretest.New(t)
-		d.Audit = core.Audit
+		d.Audit = (*core.Machine).Audit
 		queues := []string{"plain", "deadly", "ranked", "small"}
 		dead := []any{"x-dead-letter-exchange", "", "x-dead-letter-routing-key", "plain"}
 		d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})

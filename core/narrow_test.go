@@ -13,7 +13,7 @@ import (
 // narrow makes a Driver of a machine with very low bounds, with an open channel and a queue.
 func narrow(t *testing.T, arguments ...any) *coretest.Driver {
 	d := coretest.NewOf(t, core.NewNarrow)
-	d.Audit = core.Audit
+	d.Audit = (*core.Machine).Audit
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
 	d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref}, &entry.QueueDeclare{
 		Ref:       ref,

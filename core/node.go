@@ -31,7 +31,7 @@ func (n *nodeRow) code(c *rowCoder) {
 	c.u8(&n.Alarms)
 }
 
-func (m *Machine) node(id uint64) *node {
+func (m *View) node(id uint64) *node {
 	for _, n := range m.nodes {
 		if n.Node == id {
 			return n

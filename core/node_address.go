@@ -39,7 +39,7 @@ func (m *Machine) applyNodeAddress(x *entry.NodeAddress) {
 
 // Addresses returns each node's client address and supported feature level, sorted by node. Only
 // the system group has them.
-func (m *Machine) Addresses() []NodeAddress {
+func (m *View) Addresses() []NodeAddress {
 	return slices.DeleteFunc(slices.Clone(m.local.Addresses), isRise)
 }
 

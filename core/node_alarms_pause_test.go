@@ -53,7 +53,7 @@ func grownUnderAlarm(t *testing.T, level uint8, growth string, copies int) *tena
 	x.setAlarms(1)
 	growths[growth](x)
 	x.wait(10_000)
-	if err := core.Audit(x.m); err != nil || len(x.refusals) > 0 {
+	if err := x.m.Audit(); err != nil || len(x.refusals) > 0 {
 		t.Fatal(err, x.refusals)
 	}
 	return x

@@ -22,7 +22,7 @@ func (r *lossRow) code(c *rowCoder) {
 
 // Relaxes reports whether the group has the durability class "confirmed", and whether its next
 // entry may be relaxed. That is not so while a named session could see the entry before its sync.
-func (m *Machine) Relaxes() (class, now bool) {
+func (m *View) Relaxes() (class, now bool) {
 	if !m.header.Relaxes {
 		return false, false
 	}

@@ -15,7 +15,7 @@ import (
 // 1 and the named session 2.
 func confirmedDriver(t *testing.T, arguments []byte) *coretest.Driver {
 	d := coretest.New(t)
-	d.Audit = core.Audit
+	d.Audit = (*core.Machine).Audit
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v", Name: "/"}, &entry.Relax{On: true})
 	d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref},
 		&entry.Attach{Vhost: "/", Key: "named", Expiry: 60}, &entry.ChannelOpen{Ref: secondSession},

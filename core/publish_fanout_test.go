@@ -58,7 +58,7 @@ const fanOutQueues = 50
 // to amq.fanout. Their arguments come from the list in turn.
 func fanOutDriver(t *testing.T, arguments ...[]byte) *coretest.Driver {
 	d := coretest.NewOf(t, core.NewFanningOut)
-	d.Audit = core.Audit
+	d.Audit = (*core.Machine).Audit
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v", Name: "/"})
 	d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref}, &entry.ConfirmSelect{Ref: ref},
 		&entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: anonymous})

@@ -44,7 +44,7 @@ func (m *Machine) watchExpiry(q *queue, r *ready.Ref) {
 
 // ShortExpiries returns the queues of fragments in which a message with a TTL of less than a second has
 // last expired, at most 32.
-func (m *Machine) ShortExpiries() (list []ShortExpiry) {
+func (m *View) ShortExpiries() (list []ShortExpiry) {
 	for _, x := range m.shortExpiries {
 		if v := x.queue.vhost; !x.queue.gone && !v.hidden() {
 			list = append(list, ShortExpiry{Vhost: v.Name, Queue: x.queue.Name, Fragments: v.Fragments, At: x.at})

@@ -21,7 +21,7 @@ type Fragment struct {
 }
 
 // Fragments lists the group's fragments.
-func (m *Machine) Fragments() (list []Fragment) {
+func (m *View) Fragments() (list []Fragment) {
 	for _, v := range m.vhosts {
 		if v.pulls != nil && v.listed() {
 			list = append(list, Fragment{VhostKey{v.Name, v.ID}, v.Fragments})
@@ -31,7 +31,7 @@ func (m *Machine) Fragments() (list []Fragment) {
 }
 
 // fragmentOf returns this group's fragment of a vhost, or nil.
-func (m *Machine) fragmentOf(k VhostKey) *vhost {
+func (m *View) fragmentOf(k VhostKey) *vhost {
 	if v := m.vhost[k.Name]; v != nil && v.ID == k.ID && v.pulls != nil && v.listed() {
 		return v
 	}
@@ -112,7 +112,7 @@ type Supply struct {
 // Supply lists up to limit queues that have ready messages, from a position on. Positions change as
 // queues run empty, so a series of calls may miss or repeat a queue. If a queue is named, only that
 // one is listed.
-func (m *Machine) Supply(k VhostKey, named string, from, limit int) (x Supply) {
+func (m *View) Supply(k VhostKey, named string, from, limit int) (x Supply) {
 	v := m.fragmentOf(k)
 	if v == nil {
 		return x
@@ -165,7 +165,7 @@ const consumersVisited = PullMessagesMax
 
 // AppendDemands appends to list how many messages this fragment can use, for each named queue that
 // has consumers. It also reports whether any queue of the fragment has a consumer.
-func (m *Machine) AppendDemands(list []Demand, k VhostKey, queues []string) (_ []Demand, consumed bool) {
+func (m *View) AppendDemands(list []Demand, k VhostKey, queues []string) (_ []Demand, consumed bool) {
 	v := m.fragmentOf(k)
 	if v == nil || m.link.Fence.Holds() {
 		return nil, false
@@ -180,7 +180,7 @@ func (m *Machine) AppendDemands(list []Demand, k VhostKey, queues []string) (_ [
 
 // GetDemand returns how many messages a basic.get can use from other fragments. It is zero if there
 // is no such queue.
-func (m *Machine) GetDemand(k VhostKey, queue string) Demand {
+func (m *View) GetDemand(k VhostKey, queue string) Demand {
 	if v := m.fragmentOf(k); v != nil && v.queueByName[queue] != nil {
 		return v.queueByName[queue].demand(1, 1)
 	}
@@ -189,7 +189,7 @@ func (m *Machine) GetDemand(k VhostKey, queue string) Demand {
 
 // ConsumeDemand returns how many messages a consumer that is about to begin can use from other
 // fragments. It is zero if the queue has a consumer already.
-func (m *Machine) ConsumeDemand(k VhostKey, queue string) Demand {
+func (m *View) ConsumeDemand(k VhostKey, queue string) Demand {
 	if v := m.fragmentOf(k); v != nil && v.queueByName[queue] != nil && !v.queueByName[queue].served() {
 		return v.queueByName[queue].demand(0, 1)
 	}
@@ -198,7 +198,7 @@ func (m *Machine) ConsumeDemand(k VhostKey, queue string) Demand {
 
 // DrainDemand returns how many messages an AMQP 1.0 drain request can use from other fragments. It
 // is zero if the channel has no consumer.
-func (m *Machine) DrainDemand(k VhostKey, x entry.Credit) Demand {
+func (m *View) DrainDemand(k VhostKey, x entry.Credit) Demand {
 	h := m.channelBy(x.Session, x.Channel)
 	if h == nil || h.session.vhost != m.fragmentOf(k) || len(h.consumers) == 0 {
 		return Demand{}
@@ -300,7 +300,7 @@ type InTransit struct {
 
 // InTransit returns the messages that are set aside for the fragment in group `to`, in order. It
 // returns none and false until the entry.PullOffer whose Offers equals offers has been applied.
-func (m *Machine) InTransit(k VhostKey, to, offers uint64) (list []InTransit, offered bool) {
+func (m *View) InTransit(k VhostKey, to, offers uint64) (list []InTransit, offered bool) {
 	v := m.fragmentOf(k)
 	if v == nil || v.fragmentIndex(to) < 0 {
 		return nil, true
@@ -332,7 +332,7 @@ type Receipt struct {
 }
 
 // Receipt returns how far this fragment has received the messages of the fragment in group `from`.
-func (m *Machine) Receipt(k VhostKey, from uint64) Receipt {
+func (m *View) Receipt(k VhostKey, from uint64) Receipt {
 	v := m.fragmentOf(k)
 	if v == nil || v.fragmentIndex(from) < 0 {
 		return Receipt{}

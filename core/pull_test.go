@@ -27,7 +27,7 @@ func createFragment(k core.VhostKey, groups ...uint64) entry.Command {
 // newFragment returns one of three fragments, with the queue q and a channel.
 func newFragment(t coretest.TB) *coretest.Driver {
 	d := coretest.New(t)
-	d.Audit, d.RequestsTopology = core.Audit, true
+	d.Audit, d.RequestsTopology = (*core.Machine).Audit, true
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, createFragment(pulledVhost, 1, 2, 3))
 	d.Batch(1, &entry.Attach{Vhost: "/", User: "u"}, &entry.ChannelOpen{Ref: ref})
 	d.Batch(1, &entry.QueueDeclare{Ref: ref, Name: "q"}, &entry.Qos{Ref: ref, Prefetch: 3})
@@ -272,7 +272,7 @@ func TestPullsMeetEverythingElse(t *testing.T) {
 	pullStorms.Run(func(seed uint64, operations int) {
 		x := &storm{T: t, seed: seed, r: rand.New(rand.NewPCG(seed, 2)), walks: pullStorms, calm: calm{off: true}}
 		x.d = coretest.NewOf(x, pick(x, core.New, core.NewFrugal, core.NewNarrow, core.NewSliced(600, 10)))
-		x.d.Audit, x.d.RequestsTopology = core.Audit, true
+		x.d.Audit, x.d.RequestsTopology = (*core.Machine).Audit, true
 		x.control(createFragment(pulledVhost, 1, 2))
 		x.storm(0)
 		for range operations {

@@ -43,7 +43,7 @@ type PolicyInfo struct {
 }
 
 // Policies lists a vhost's policies and then its operator policies, by name.
-func (m *Machine) Policies(vhost string) []PolicyInfo {
+func (m *View) Policies(vhost string) []PolicyInfo {
 	v := m.vhost[vhost]
 	if v == nil {
 		return nil
@@ -205,7 +205,7 @@ type SessionCounts struct {
 }
 
 // SessionCounts returns the statistics of sessions. Every replica counts the same entries.
-func (m *Machine) SessionCounts() SessionCounts { return m.counts }
+func (m *View) SessionCounts() SessionCounts { return m.counts }
 
 // ChannelInfo is an open channel, for listings.
 type ChannelInfo struct {
@@ -269,7 +269,7 @@ type NodeInfo struct {
 }
 
 // Nodes lists every node ever registered in the group, by id.
-func (m *Machine) Nodes() []NodeInfo {
+func (m *View) Nodes() []NodeInfo {
 	list := make([]NodeInfo, 0, len(m.nodes))
 	for _, n := range m.nodes {
 		list = append(list, NodeInfo{Node: n.Node, Incarnation: n.Incarnation, Nonce: n.Nonce, Seq: n.Seq, Up: n.Up, Alarms: n.Alarms})
@@ -278,7 +278,7 @@ func (m *Machine) Nodes() []NodeInfo {
 }
 
 // Vhosts lists the group's vhosts by name.
-func (m *Machine) Vhosts() []VhostInfo {
+func (m *View) Vhosts() []VhostInfo {
 	list := make([]VhostInfo, 0, len(m.vhosts))
 	for _, v := range m.vhosts {
 		if !v.listed() {
@@ -315,7 +315,7 @@ func (v *vhost) info() VhostInfo {
 }
 
 // Vhost is one vhost, for listings; false if the group does not have it.
-func (m *Machine) Vhost(name string) (VhostInfo, bool) {
+func (m *View) Vhost(name string) (VhostInfo, bool) {
 	v := m.vhost[name]
 	if v == nil {
 		return VhostInfo{}, false
@@ -325,7 +325,7 @@ func (m *Machine) Vhost(name string) (VhostInfo, bool) {
 
 // Occupant returns the anonymous or exact session that owns an exclusive queue, and its node. It returns
 // zeros if there is no owner, or the owner is a named session, which outlives its connection.
-func (m *Machine) Occupant(vhost, name string) (session, node uint64) {
+func (m *View) Occupant(vhost, name string) (session, node uint64) {
 	v := m.vhost[vhost]
 	if v == nil || v.queueByName[name] == nil {
 		return 0, 0
@@ -341,7 +341,7 @@ func (m *Machine) Occupant(vhost, name string) (session, node uint64) {
 }
 
 // Queue describes one queue, and reports whether it exists.
-func (m *Machine) Queue(vhost, name string) (QueueInfo, bool) {
+func (m *View) Queue(vhost, name string) (QueueInfo, bool) {
 	v := m.vhost[vhost]
 	if v == nil || v.queueByName[name] == nil {
 		return QueueInfo{}, false
@@ -391,7 +391,7 @@ func (q *queue) info() QueueInfo {
 }
 
 // ExchangeType is an exchange's type; false if there is no such exchange.
-func (m *Machine) ExchangeType(vhost, name string) (string, bool) {
+func (m *View) ExchangeType(vhost, name string) (string, bool) {
 	v := m.vhost[vhost]
 	if v == nil || v.exchange[name] == nil {
 		return "", false
@@ -400,7 +400,7 @@ func (m *Machine) ExchangeType(vhost, name string) (string, bool) {
 }
 
 // Exchange returns one exchange of a vhost, and false if there is none. The default exchange is "".
-func (m *Machine) Exchange(vhost, name string) (ExchangeInfo, bool) {
+func (m *View) Exchange(vhost, name string) (ExchangeInfo, bool) {
 	v := m.vhost[vhost]
 	switch {
 	case v != nil && name == "":
@@ -431,7 +431,7 @@ func (b *binding) info(v *vhost) BindingInfo {
 
 // BindingsFrom returns the bindings of one exchange to a queue or another exchange, in no order. A
 // node that serves clients uses BindingsTo instead.
-func (m *Machine) BindingsFrom(vhost, source, destination string, toQueue bool) (list []BindingInfo) {
+func (m *View) BindingsFrom(vhost, source, destination string, toQueue bool) (list []BindingInfo) {
 	v := m.vhost[vhost]
 	if v == nil || v.exchange[source] == nil {
 		return nil

@@ -58,7 +58,7 @@ const listedGroupsMax = 100
 
 // MessageGroups returns up to limit groups of a queue that have the most ready messages, and up to limit
 // groups whose ready messages have been blocked for the longest time.
-func (m *Machine) MessageGroups(vhost, queue string, limit int) (largest, blocked []MessageGroupInfo) {
+func (m *View) MessageGroups(vhost, queue string, limit int) (largest, blocked []MessageGroupInfo) {
 	v := m.vhost[vhost]
 	if v == nil || v.queueByName[queue] == nil || !v.queueByName[queue].grouped() {
 		return nil, nil
@@ -74,7 +74,7 @@ func (m *Machine) MessageGroups(vhost, queue string, limit int) (largest, blocke
 	return largest, blocked
 }
 
-func (m *Machine) describeGroup(q *queue, x grouping.Info) MessageGroupInfo {
+func (m *View) describeGroup(q *queue, x grouping.Info) MessageGroupInfo {
 	first, _ := q.ready.zero.Find(x.First)
 	info := MessageGroupInfo{
 		First: m.holding(q, &first, HoldingReady).MessageInfo,

@@ -23,7 +23,7 @@ type Handles struct {
 }
 
 // Handles returns the maker of a vhost's handles.
-func (m *Machine) Handles(vhost string) (h Handles) {
+func (m *View) Handles(vhost string) (h Handles) {
 	v := m.vhost[vhost]
 	if v == nil {
 		return h
@@ -69,7 +69,7 @@ func NumberOfHandle(handle string) (number uint64, ok bool) {
 
 // HandleOf returns the handle for a state that Survey has reported. It returns "" for other incidents,
 // and for a message on which no command can act, such as a retained one.
-func (m *Machine) HandleOf(vhost string, x *Incident, record []byte) string {
+func (m *View) HandleOf(vhost string, x *Incident, record []byte) string {
 	v := m.vhost[vhost]
 	if v == nil || x.Kind < IncidentWaiting || len(record) == 0 {
 		return ""

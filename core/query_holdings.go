@@ -75,7 +75,7 @@ type HoldingPlace struct {
 // holdingScan is one call of Holdings.
 type holdingScan struct {
 	HoldingSearch
-	m     *Machine
+	m     *View
 	v     *vhost
 	q     *queue // nil if the search names none
 	at    HoldingPlace
@@ -96,7 +96,7 @@ var (
 // Holdings continues a search, and examines up to limit messages. A message that is not ready may be
 // listed twice. Exclusive queues, and those with reports that the caller is barred from, count as empty.
 // Holdings returns false if the group does not have the vhost or the named queue.
-func (m *Machine) Holdings(search HoldingSearch, limit int) (list []Holding, next HoldingPlace, ok bool) {
+func (m *View) Holdings(search HoldingSearch, limit int) (list []Holding, next HoldingPlace, ok bool) {
 	s := holdingScan{HoldingSearch: search, m: m, v: m.vhost[search.Vhost], at: search.From, limit: limit}
 	if s.v == nil || s.v.hidden() {
 		return nil, s.at, false
@@ -146,7 +146,7 @@ func (s *holdingScan) add(x Holding) {
 }
 
 // holding describes a message of a queue.
-func (m *Machine) holding(q *queue, r *ready.Ref, state HoldingState) Holding {
+func (m *View) holding(q *queue, r *ready.Ref, state HoldingState) Holding {
 	content := Content{Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Parts: q.vhost.partsOf(r), Extra: m.extraOf(q, r)}
 	redelivered := q.vhost.redelivered(r) || q.predatesLoss(r)
 	return Holding{State: state, Queue: q.Name, MessageInfo: MessageInfo{Redelivered: redelivered, Content: content}}
@@ -246,7 +246,7 @@ func (x *delayedRow) holdingState() HoldingState {
 	return HoldingDelayed
 }
 
-func (m *Machine) delayedHolding(x *delayed) (h Holding) {
+func (m *View) delayedHolding(x *delayed) (h Holding) {
 	if state := x.holdingState(); state != HoldingDelayed {
 		h = m.holding(x.vhost.queue[x.Queue], new(x.ref()), state)
 		if t := x.vhost.annotationsOf(x.Number); t != nil {

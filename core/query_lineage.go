@@ -27,7 +27,7 @@ type Lineage struct {
 // Lineage returns the Lineage of a stream (Kept.Stream), or of the vhost's queues if stream is 0.
 // It returns false if there is no such vhost or stream. The result is valid until the next
 // promotion.
-func (m *Machine) Lineage(vhost string, stream uint64) (Lineage, bool) {
+func (m *View) Lineage(vhost string, stream uint64) (Lineage, bool) {
 	v := m.vhost[vhost]
 	if v == nil {
 		return Lineage{}, false

@@ -12,7 +12,7 @@ type MessageInfo struct {
 
 // Messages returns up to limit ready messages of a queue in delivery order, starting at position
 // from. It also returns their total number, and whether the queue exists.
-func (m *Machine) Messages(vhost, queue string, from, limit int) (list []MessageInfo, all int, there bool) {
+func (m *View) Messages(vhost, queue string, from, limit int) (list []MessageInfo, all int, there bool) {
 	v := m.vhost[vhost]
 	if v == nil || v.queueByName[queue] == nil {
 		return nil, 0, false
@@ -26,7 +26,7 @@ func (m *Machine) Messages(vhost, queue string, from, limit int) (list []Message
 }
 
 // LastMessage is the number of a vhost's newest message.
-func (m *Machine) LastMessage(vhost string) uint64 {
+func (m *View) LastMessage(vhost string) uint64 {
 	if v := m.vhost[vhost]; v != nil {
 		return v.Messages
 	}
@@ -59,7 +59,7 @@ type StrandedLetters struct {
 }
 
 // StrandedLetters returns some of the queues whose dead letters wait for a route.
-func (m *Machine) StrandedLetters() (list []StrandedLetters) {
+func (m *View) StrandedLetters() (list []StrandedLetters) {
 	for _, v := range m.vhosts {
 		if len(v.stranded) == 0 || v.hidden() {
 			continue
@@ -96,7 +96,7 @@ type Held struct {
 
 // Deliveries lists a vhost's deliveries that await a settlement, by session, channel and tag. It
 // examines up to limit sessions, channels and deliveries.
-func (m *Machine) Deliveries(vhost string, of Held, at *Place, limit int) (list []DeliveryInfo) {
+func (m *View) Deliveries(vhost string, of Held, at *Place, limit int) (list []DeliveryInfo) {
 	v := m.vhost[vhost]
 	if v == nil {
 		at.ended = true

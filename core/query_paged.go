@@ -27,12 +27,12 @@ func (p *Place) Ended() bool { return p.ended }
 
 // Queues lists up to limit of a vhost's queues, the oldest first; none for a vhost that the group
 // does not have.
-func (m *Machine) Queues(vhost string, at *Place, limit int) []QueueInfo {
+func (m *View) Queues(vhost string, at *Place, limit int) []QueueInfo {
 	return m.AppendQueues([]QueueInfo{}, vhost, at, limit)
 }
 
 // AppendQueues is Queues for a caller that reuses its list.
-func (m *Machine) AppendQueues(list []QueueInfo, vhost string, at *Place, limit int) []QueueInfo {
+func (m *View) AppendQueues(list []QueueInfo, vhost string, at *Place, limit int) []QueueInfo {
 	part := next(at, m.queuesOf(vhost), limit)
 	list = slices.Grow(list, len(part))
 	for _, q := range part {
@@ -44,7 +44,7 @@ func (m *Machine) AppendQueues(list []QueueInfo, vhost string, at *Place, limit 
 }
 
 // QueueNames is like Queues, but returns only the names.
-func (m *Machine) QueueNames(vhost string, at *Place, limit int) []string {
+func (m *View) QueueNames(vhost string, at *Place, limit int) []string {
 	part := next(at, m.queuesOf(vhost), limit)
 	list := make([]string, 0, len(part))
 	for _, q := range part {
@@ -56,7 +56,7 @@ func (m *Machine) QueueNames(vhost string, at *Place, limit int) []string {
 }
 
 // queuesOf returns the list of a vhost's queues, which may include deleted ones.
-func (m *Machine) queuesOf(vhost string) []*queue {
+func (m *View) queuesOf(vhost string) []*queue {
 	if v := m.vhost[vhost]; v != nil {
 		return v.queues.list
 	}
@@ -64,7 +64,7 @@ func (m *Machine) queuesOf(vhost string) []*queue {
 }
 
 // Exchanges lists up to limit of a vhost's exchanges, by name; the default exchange is "".
-func (m *Machine) Exchanges(vhost string, at *Place, limit int) (list []ExchangeInfo) {
+func (m *View) Exchanges(vhost string, at *Place, limit int) (list []ExchangeInfo) {
 	v := m.vhost[vhost]
 	if v == nil {
 		at.ended = true
@@ -89,7 +89,7 @@ func (m *Machine) Exchanges(vhost string, at *Place, limit int) (list []Exchange
 
 // Bindings lists up to limit of a vhost's bindings, in no order. It reads their list backwards, so
 // that none is skipped when an unbind moves the last element into the gap.
-func (m *Machine) Bindings(vhost string, at *Place, limit int) []BindingInfo {
+func (m *View) Bindings(vhost string, at *Place, limit int) []BindingInfo {
 	v := m.vhost[vhost]
 	if v == nil {
 		at.ended = true
@@ -99,7 +99,7 @@ func (m *Machine) Bindings(vhost string, at *Place, limit int) []BindingInfo {
 }
 
 // BindingsTo lists the bindings to a queue or an exchange, in pages like Bindings.
-func (m *Machine) BindingsTo(vhost, destination string, toQueue bool, at *Place, limit int) []BindingInfo {
+func (m *View) BindingsTo(vhost, destination string, toQueue bool, at *Place, limit int) []BindingInfo {
 	v := m.vhost[vhost]
 	switch {
 	case v == nil:
@@ -113,7 +113,7 @@ func (m *Machine) BindingsTo(vhost, destination string, toQueue bool, at *Place,
 }
 
 // BindingsOf lists the bindings whose source is an exchange, as Bindings does.
-func (m *Machine) BindingsOf(vhost, source string, at *Place, limit int) []BindingInfo {
+func (m *View) BindingsOf(vhost, source string, at *Place, limit int) []BindingInfo {
 	v := m.vhost[vhost]
 	if v == nil || v.exchange[source] == nil {
 		at.ended = true
@@ -123,7 +123,7 @@ func (m *Machine) BindingsOf(vhost, source string, at *Place, limit int) []Bindi
 }
 
 // HasBindings reports whether an exchange is the source of any binding.
-func (m *Machine) HasBindings(vhost, exchange string) bool {
+func (m *View) HasBindings(vhost, exchange string) bool {
 	v := m.vhost[vhost]
 	return v != nil && v.exchange[exchange] != nil && len(v.exchange[exchange].from) > 0
 }
@@ -145,7 +145,7 @@ func (v *vhost) infos(bindings []*binding, at *Place, limit int) []BindingInfo {
 }
 
 // Sessions lists a vhost's sessions by id. It examines up to limit of the group's sessions.
-func (m *Machine) Sessions(vhost string, at *Place, limit int) []SessionInfo {
+func (m *View) Sessions(vhost string, at *Place, limit int) []SessionInfo {
 	v := m.vhost[vhost]
 	if v == nil || v.sessions.len() == 0 {
 		at.ended = true
@@ -161,7 +161,7 @@ func (m *Machine) Sessions(vhost string, at *Place, limit int) []SessionInfo {
 }
 
 // NamedSession describes the user's session with that key, and reports whether it exists.
-func (m *Machine) NamedSession(vhost, user, key string) (SessionInfo, bool) {
+func (m *View) NamedSession(vhost, user, key string) (SessionInfo, bool) {
 	v := m.vhost[vhost]
 	if v == nil || v.byKey[sessionKey{user, key}] == nil {
 		return SessionInfo{}, false
@@ -171,7 +171,7 @@ func (m *Machine) NamedSession(vhost, user, key string) (SessionInfo, bool) {
 
 // Channels lists a vhost's open channels, by session and number. It examines up to limit of the
 // group's sessions and channels.
-func (m *Machine) Channels(vhost string, at *Place, limit int) []ChannelInfo {
+func (m *View) Channels(vhost string, at *Place, limit int) []ChannelInfo {
 	v := m.vhost[vhost]
 	if v == nil || v.sessions.len() == 0 {
 		at.ended = true
@@ -215,7 +215,7 @@ func channelsOf(are func(*session) bool) func(*session) []*channel {
 
 // Consumers lists a vhost's consumers, oldest queue first, then oldest consumer first. It examines
 // up to limit queues and consumers.
-func (m *Machine) Consumers(vhost string, at *Place, limit int) []ConsumerInfo {
+func (m *View) Consumers(vhost string, at *Place, limit int) []ConsumerInfo {
 	var list []ConsumerInfo
 	within(at, m.queuesOf(vhost), func(q *queue) []*consumer { return q.consumers.list }, limit, func(q *queue, c *consumer) {
 		if c.gone {
@@ -249,7 +249,7 @@ func (m *Machine) Consumers(vhost string, at *Place, limit int) []ConsumerInfo {
 
 // CountDemand counts a queue's consumers of priority 0 or higher, and those among them that have
 // credit for another message. It visits up to limit consumers.
-func (m *Machine) CountDemand(vhost, queue string, at *Place, limit int) (consumers, waiting int) {
+func (m *View) CountDemand(vhost, queue string, at *Place, limit int) (consumers, waiting int) {
 	v := m.vhost[vhost]
 	if v == nil || v.queueByName[queue] == nil {
 		at.ended = true
@@ -274,7 +274,7 @@ type Clients struct {
 
 // CountClients adds a node's publishers and consumers to the totals. It examines up to limit of the
 // group's sessions and channels.
-func (m *Machine) CountClients(node uint64, to *Clients, at *Place, limit int) {
+func (m *View) CountClients(node uint64, to *Clients, at *Place, limit int) {
 	within(at, m.sessions.list, channelsOf(func(s *session) bool { return s.Node == node }), limit, func(s *session, h *channel) {
 		publishers := 0
 		if h.publishes {

@@ -18,7 +18,7 @@ type Presence struct {
 
 // Presence looks up the object of an encoded declare, bind, Subscribe or AttachOwned. A session
 // exists only if it outlives its connection. The result for any other command is zero.
-func (m *Machine) Presence(vhost, command string) Presence {
+func (m *View) Presence(vhost, command string) Presence {
 	v := m.vhost[vhost]
 	cmd, _, err := entry.Next([]byte(command))
 	if v == nil || err != nil {

@@ -37,7 +37,7 @@ type Preview struct {
 // Preview evaluates commands without applying them. It does not examine their channels, which the
 // session's node knows. It answers only simple cases. In any other, OK is unset and the commands go
 // through the log.
-func (m *Machine) Preview(q PreviewRequest) (p Preview) {
+func (m *View) Preview(q PreviewRequest) (p Preview) {
 	v := m.vhost[q.Vhost]
 	waits := m.waitsForStandby()
 	p.Supported = v != nil && v.ID == q.VhostID && m.has(feature.Preview) && !v.fragmented() && (!waits || q.ChecksBasis)
@@ -72,11 +72,11 @@ func (m *Machine) Preview(q PreviewRequest) (p Preview) {
 	return p
 }
 
-// changeSlots is the size of Machine.queuesChangedAt. Queues that share a slot only make each other's basis newer
+// changeSlots is the size of View.queuesChangedAt. Queues that share a slot only make each other's basis newer
 // than necessary. A field in each queue would take 128 bytes, because a queue fills its allocation.
 const changeSlots = 4096
 
-// changeSlot returns the queue's index in Machine.queuesChangedAt. The factor keeps the first queues of vhosts apart.
+// changeSlot returns the queue's index in View.queuesChangedAt. The factor keeps the first queues of vhosts apart.
 func (q *queue) changeSlot() uint32 { return (q.Vhost*2531 + q.ID) % changeSlots }
 
 // raiseBasis makes every later Preview depend on the current entry. It is for a rare change that can alter
@@ -86,7 +86,7 @@ func (m *Machine) raiseBasis() { m.basisFloor = m.index }
 // previewing is a Preview in progress, on a stand-in for the client's channel.
 type previewing struct {
 	channel
-	m      *Machine
+	m      *View
 	room   int // the bytes that may still be compared
 	counts [][2]uint32
 	basis  uint64

@@ -11,7 +11,7 @@ import (
 
 // inquiry returns a random command that may change nothing.
 func (x *storm) inquiry(ref entry.Ref) entry.Command {
-	switch queues, bindings := coretest.Queues(x.d.Machine, "/"), coretest.Bindings(x.d.Machine, "/"); {
+	switch queues, bindings := coretest.Queues(&x.d.Machine.View, "/"), coretest.Bindings(&x.d.Machine.View, "/"); {
 	case x.coin(4):
 		return &entry.Get{Ref: ref, Queue: x.queue()}
 	case x.coin(3) && len(queues) > 0:
@@ -109,11 +109,11 @@ func TestAQueueHasHadItsCountsSinceTheBasisOfItsPreview(t *testing.T) {
 			x.d.Control(&entry.LinkGate{Cluster: x.d.Machine.ClusterID(), Standby: "west", State: entry.GateUp})
 			index := x.d.Index
 			counts := map[string][2]uint32{}
-			for _, q := range coretest.Queues(x.d.Machine, "/") {
+			for _, q := range coretest.Queues(&x.d.Machine.View, "/") {
 				counts[q.Name] = [2]uint32{uint32(q.Ready), uint32(q.Consumers)}
 			}
 			x.step()
-			for _, q := range coretest.Queues(x.d.Machine, "/") {
+			for _, q := range coretest.Queues(&x.d.Machine.View, "/") {
 				p := x.d.Machine.Preview(basisRequest(x.d, &entry.QueueDeclare{Name: q.Name, Passive: true}))
 				if !p.OK || p.Basis == 0 || p.Basis > index {
 					continue

@@ -52,7 +52,7 @@ const keyStartBytes = 128
 // replica, and after a move of the vhost. Messages that are retained under their routing keys come
 // first, so one whose topic is read during a search may appear twice. Retained returns false if the
 // group does not have the vhost.
-func (m *Machine) Retained(s RetainedSearch, limit int) (portion RetainedPortion, ok bool) {
+func (m *View) Retained(s RetainedSearch, limit int) (portion RetainedPortion, ok bool) {
 	v := m.vhost[s.Vhost]
 	if v == nil || v.retained.len() == 0 || !fitsInName(s.Exchange) {
 		return portion, v != nil

@@ -44,7 +44,7 @@ type WayInfo struct {
 
 // Explain returns how a message would be routed if it were published now, without publishing or
 // counting it. It fails like Destinations.
-func (m *Machine) Explain(vhost string, record []byte) (x WayInfo, err error) {
+func (m *View) Explain(vhost string, record []byte) (x WayInfo, err error) {
 	v := m.vhost[vhost]
 	if v == nil {
 		return x, fmt.Errorf("no vhost %q in group %d", vhost, m.group)

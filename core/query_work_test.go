@@ -26,7 +26,7 @@ var unboundedReads = map[string]string{
 	"SkipCommands": changesState, "Checkpoint": changesState, "CheckpointSome": changesState, "Exact": changesState,
 	"TakeReferences": changesState,
 
-	"Recompute": offline, "EachQueued": offline, "Destinations": offline,
+	"Audit": offline, "Recompute": offline, "EachQueued": offline, "Destinations": offline,
 	"Idle": offline, "ObserveAfter": offline,
 	"Observe": offline, "Observing": offline, "Survey": offline, "Salvage": offline,
 

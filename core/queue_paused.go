@@ -18,7 +18,7 @@ func (v *vhost) setPaused(q *queue, paused bool) {
 }
 
 // PausedQueues returns at most 16 of the paused queues.
-func (m *Machine) PausedQueues() (list []PausedQueue) {
+func (m *View) PausedQueues() (list []PausedQueue) {
 	for _, v := range m.vhosts {
 		if v.hidden() {
 			continue

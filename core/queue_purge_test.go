@@ -58,7 +58,7 @@ func drained(t *testing.T, d *coretest.Driver, from int) {
 }
 
 func ready(d *coretest.Driver, name string) int {
-	for _, q := range coretest.Queues(d.Machine, "/") {
+	for _, q := range coretest.Queues(&d.Machine.View, "/") {
 		if q.Name == name {
 			return q.Ready
 		}
@@ -117,7 +117,7 @@ func TestADeletedVhostGoesInPiecesAndLeavesNothing(t *testing.T) {
 		publishMany(d, name, 500)
 	}
 	d.Control(&entry.VhostDelete{ID: "v1"})
-	if _, ok := d.Machine.HeldVhost("v1"); ok || coretest.Queues(d.Machine, "/") != nil {
+	if _, ok := d.Machine.HeldVhost("v1"); ok || coretest.Queues(&d.Machine.View, "/") != nil {
 		t.Error("it can still be found")
 	}
 	drained(t, d, letters+40*500)
@@ -170,7 +170,7 @@ func TestReplicasFreeADeletedVhostInTheSameOrder(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			d := coretest.NewOf(t, core.NewFrugal)
-			d.Audit = core.Audit
+			d.Audit = (*core.Machine).Audit
 			d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
 			d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref},
 				&entry.ExchangeDeclare{Ref: ref, Name: "later", Type: "x-delayed-message", Arguments: table("x-delayed-type", "direct")})

@@ -64,7 +64,7 @@ func (m *Machine) assignName(name string) {
 	}
 }
 
-func (m *Machine) copyBy(k entry.CopyKey) *vhost {
+func (m *View) copyBy(k entry.CopyKey) *vhost {
 	for _, v := range m.vhosts {
 		if v.ID == k.ID && v.Copy == k.Copy && !v.Deleted {
 			return v
@@ -250,7 +250,7 @@ type CopyInfo struct {
 
 // Copies lists the group's copies of the vhost with an id. Without an id it lists the copies of all
 // vhosts that are moving or have moved.
-func (m *Machine) Copies(id string) (list []CopyInfo) {
+func (m *View) Copies(id string) (list []CopyInfo) {
 	for _, v := range m.vhosts {
 		wanted := v.ID == id || (id == "" && v.copyRow != copyRow{})
 		if !wanted || v.Deleted || v.restoring() {
@@ -277,7 +277,7 @@ func (v *vhost) still() bool {
 
 // Unstaged returns those of the given message contents that the new copy of a moving vhost has not
 // received.
-func (m *Machine) Unstaged(k entry.CopyKey, contents []message.Part) (missing []message.Part) {
+func (m *View) Unstaged(k entry.CopyKey, contents []message.Part) (missing []message.Part) {
 	v := m.copyBy(k)
 	if v == nil || !v.staging() {
 		return slices.Clone(contents)

@@ -159,12 +159,12 @@ func TestExcerptsLookAsTheirFormatSays(t *testing.T) {
 	var now strings.Builder
 	level := m.header.Level
 	m.header.Level = uint64(feature.ExactResume) - 1 // the vhost's row has no origin yet
-	older := &exporter{rowCoder: rowCoder{encoding: true}, m: m, v: m.vhosts[0], at: &entry.CopyCursor{}}
+	older := &exporter{rowCoder: rowCoder{encoding: true}, m: &m.View, v: m.vhosts[0], at: &entry.CopyCursor{}}
 	older.vhost()
 	fmt.Fprintf(&now, "section 0 %x\n", older.buf)
 	m.header.Level = level
 	for number, s := range sections {
-		e := &exporter{rowCoder: rowCoder{encoding: true}, m: m, v: m.vhosts[0], at: &entry.CopyCursor{Section: uint8(number)}}
+		e := &exporter{rowCoder: rowCoder{encoding: true}, m: &m.View, v: m.vhosts[0], at: &entry.CopyCursor{Section: uint8(number)}}
 		e.Move = 1
 		s.export(e)
 		if number > sectionOfContents+4 { // the sections of subscriber sessions

@@ -95,14 +95,14 @@ type exporter struct {
 	rowCoder
 	ExcerptRequest
 	Excerpt
-	m     *Machine
+	m     *View
 	v     *vhost
 	at    *entry.CopyCursor
 	steps int // estimated work of importing the excerpt
 }
 
 // Excerpt returns as much of a vhost's state as one command may import.
-func (m *Machine) Excerpt(r ExcerptRequest) Excerpt {
+func (m *View) Excerpt(r ExcerptRequest) Excerpt {
 	v := m.copyBy(r.CopyKey)
 	if v == nil || (r.Move != 0 && (v.MoveOf != r.Move || !v.still())) {
 		return Excerpt{}

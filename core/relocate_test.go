@@ -66,7 +66,7 @@ func (r *relocation) next() (commands []entry.Command, obstacle string) {
 // relocate moves the vhost "/" from one state machine to another, and returns the obstacle, if any.
 func relocate(from, to *coretest.Driver, fragments entry.Fragments) (obstacle string) {
 	r := &relocation{from, to, entry.CopyKey{ID: "v1"}, 7, fragments}
-	to.Audit = core.Audit
+	to.Audit = (*core.Machine).Audit
 	to.Control(&entry.NodeUp{Node: 1, Nonce: 7}, r.step(r.target(), entry.CopyArriving))
 	from.Control(r.step(r.origin, entry.CopyPaused))
 	for r.progress().Phase == entry.CopyArriving {
@@ -87,7 +87,7 @@ func TestAMovedVhostEqualsItsOrigin(t *testing.T) {
 	relocations.Run(func(seed uint64, operations int) {
 		x := &storm{T: t, seed: seed, r: rand.New(rand.NewPCG(seed, 2)), walks: relocations, calm: calm{off: true}}
 		x.d = coretest.NewOf(x, pick(x, core.New, core.NewFrugal, core.NewNarrow, core.NewSliced(600, 10)))
-		x.d.Audit = core.Audit
+		x.d.Audit = (*core.Machine).Audit
 		x.storm(0)
 		r := &relocation{from: x.d, to: x.d, origin: entry.CopyKey{ID: "v1"}}
 		for range operations {
@@ -157,7 +157,7 @@ func (x *storm) deleteStreams() {
 	x.entry(1, &entry.Attach{Vhost: "/", User: "u"})
 	own := entry.Ref{Session: x.d.LastSession, Epoch: 1, Channel: 9}
 	x.entry(1, &entry.ChannelOpen{Ref: own})
-	for _, q := range coretest.Queues(x.d.Machine, "/") {
+	for _, q := range coretest.Queues(&x.d.Machine.View, "/") {
 		if q.Stream != nil {
 			x.entry(1, &entry.QueueDelete{Ref: own, Name: q.Name})
 		}
@@ -173,7 +173,7 @@ func TestAMovedSessionKnowsOnlyItsOwnDuplicates(t *testing.T) {
 		for _, id := range ids {
 			d.Batch(1, &entry.Publish{Ref: own, DedupID: []byte(id), Record: coretest.Record("", "q", nil, id)})
 		}
-		return coretest.Queues(d.Machine, vhost)[0].Ready
+		return coretest.Queues(&d.Machine.View, vhost)[0].Ready
 	}
 	from, to := coretest.New(t), coretest.New(t)
 	from.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
@@ -195,7 +195,7 @@ func TestAMoveDropsNoMessageByALimit(t *testing.T) {
 	from.Batch(1, publish("1"), publish("2"), publish("3"), publish("4"), &entry.Get{Ref: ref, Queue: "q"})
 	relocate(from, to, entry.FragmentsIn(1, 2, 3, 4))
 	to.Control(&entry.Tick{})
-	if q := coretest.Queues(to.Machine, "/")[0]; q.Ready != 4 || to.Live() != 4 {
+	if q := coretest.Queues(&to.Machine.View, "/")[0]; q.Ready != 4 || to.Live() != 4 {
 		t.Errorf("the fragment has %d of 4 messages, and %d references to contents", q.Ready, to.Live())
 	}
 }

@@ -106,7 +106,7 @@ func TestARepairInTheMiddleOfABacklogTakesConstantWork(t *testing.T) {
 // three ready ones. Two more wait at a delayed exchange.
 func newRepairDriver(t *testing.T) *coretest.Driver {
 	d := coretest.New(t)
-	d.Audit = core.Audit
+	d.Audit = (*core.Machine).Audit
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v", Name: "/"})
 	d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref}, declareLater,
 		&entry.QueueDeclare{Ref: ref, Name: "q", Durable: true, Arguments: table(

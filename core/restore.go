@@ -121,7 +121,7 @@ func (x *restoreItem) codePlacements(c *rowCoder) {
 func (v *vhost) restoring() bool { return v.Phase == entry.CopyArriving && v.Copy == 0 && !v.Deleted }
 
 // restoringByID returns the vhost with an id if it is being restored, and otherwise nil.
-func (m *Machine) restoringByID(id string) *vhost {
+func (m *View) restoringByID(id string) *vhost {
 	if v := m.copyBy(entry.CopyKey{ID: id}); v != nil && v.restoring() {
 		return v
 	}
@@ -145,7 +145,7 @@ type RestoreProgress struct {
 }
 
 // RestoreProgress returns the state of the restore of the vhost with an id.
-func (m *Machine) RestoreProgress(id string) (p RestoreProgress) {
+func (m *View) RestoreProgress(id string) (p RestoreProgress) {
 	v := m.restoringByID(id)
 	if v == nil {
 		_, p.Done = m.HeldVhost(id)

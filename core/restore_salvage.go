@@ -14,7 +14,7 @@ import (
 // into the items of a restore.
 
 // Salvage is a vhost of a backup, without the contents of its messages. It takes about 50 bytes for
-// each message in a queue. Set Expire and Now, and then pass it to Machine.Salvage.
+// each message in a queue. Set Expire and Now, and then pass it to View.Salvage.
 type Salvage struct {
 	// Expire keeps the times at which messages expire. Otherwise the restored messages never expire,
 	// and the maximum age of a stream counts from the restore.
@@ -100,7 +100,7 @@ type salvagedStream struct {
 
 // Salvage adds this group's copy of a vhost to s, and reports whether the group has it. For a
 // fragmented vhost, call it in each group, beginning with that of the first fragment.
-func (m *Machine) Salvage(k entry.CopyKey, s *Salvage) bool {
+func (m *View) Salvage(k entry.CopyKey, s *Salvage) bool {
 	v := m.copyBy(k)
 	if v == nil {
 		return false
@@ -349,7 +349,7 @@ func (s *Salvage) settleTransit() {
 	s.transit = nil
 }
 
-// Counts describes the restore. Call it after the last Machine.Salvage.
+// Counts describes the restore. Call it after the last View.Salvage.
 func (s *Salvage) Counts() SalvageCounts {
 	s.settleTransit()
 	c := s.counts

@@ -80,7 +80,7 @@ func restoreInto(d *coretest.Driver, items [][]byte, r *rand.Rand) core.RestoreP
 
 func restoreTarget(t *testing.T, stamp int64) *coretest.Driver {
 	d := coretest.New(t)
-	d.Audit = core.Audit
+	d.Audit = (*core.Machine).Audit
 	d.Stamp = stamp
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7})
 	return d
@@ -131,14 +131,14 @@ func TestARestoredVhostHasTheMessagesOfItsOriginal(t *testing.T) {
 		if end := restoreInto(to, salvaged(t, x.d, s), x.r); !end.Done {
 			x.Fatalf("the restore has ended with %+v", end)
 		}
-		for _, e := range coretest.Exchanges(x.d.Machine, "/") {
+		for _, e := range coretest.Exchanges(&x.d.Machine.View, "/") {
 			if restored, ok := to.Machine.Exchange("copy", e.Name); ok && restored.Hashing != e.Hashing.ForCopy() {
 				x.Fatalf("the exchange %+v is restored as %+v", e, restored)
 			}
 		}
 		(&calm{t: x, d: to}).keyed(core.Copies(to.Machine), core.QueueLooks(to.Machine))
 		changing := slices.ContainsFunc(x.d.Machine.Vhosts(), func(v core.VhostInfo) bool { return v.Backlogged })
-		for _, q := range coretest.Queues(x.d.Machine, "/") {
+		for _, q := range coretest.Queues(&x.d.Machine.View, "/") {
 			restored, _ := to.Machine.Queue("copy", q.Name)
 			want, got := readyTexts(x.d, "/", q.Name), readyTexts(to, "copy", q.Name)
 			compared += len(want)

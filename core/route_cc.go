@@ -29,7 +29,7 @@ func (m *Machine) routeCopies(v *vhost, p *publication) (Code, string) {
 }
 
 // allKeys returns the routing key of a publish and the keys in its CC and BCC headers, or a refusal.
-func (m *Machine) allKeys(p *publication) (keys [][]byte, code Code, text string) {
+func (m *View) allKeys(p *publication) (keys [][]byte, code Code, text string) {
 	table, n := p.parseHeaders(), 0
 	keys = [][]byte{p.record.RoutingKey}
 	for _, name := range copyHeaders {

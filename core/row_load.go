@@ -214,7 +214,7 @@ func (m *Machine) loadConsumer(c *rowCoder) {
 	m.linkConsumer(s, q, h)
 }
 
-func (m *Machine) channelBy(id uint64, number uint16) *channel {
+func (m *View) channelBy(id uint64, number uint16) *channel {
 	if s := m.session[id]; s != nil {
 		return s.channel(number)
 	}

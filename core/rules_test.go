@@ -93,7 +93,7 @@ func TestControlBatchSpeaksForNoSession(t *testing.T) {
 	if fx := d.Apply(coretest.Entry(1, entry.Batch{Node: 1, Commands: b})); len(fx) > 0 {
 		t.Errorf("a control batch had effects %v", fx)
 	}
-	if q := coretest.Queues(d.Machine, "/")[0]; q.Ready != 0 {
+	if q := coretest.Queues(&d.Machine.View, "/")[0]; q.Ready != 0 {
 		t.Error("a control batch published")
 	}
 }

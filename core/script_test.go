@@ -36,7 +36,7 @@ func beginScript(t *testing.T, x *datadriven.TestData) *coretest.Driver {
 	if x.HasArg("released") {
 		d = coretest.NewReleased(t)
 	}
-	d.Audit = core.Audit
+	d.Audit = (*core.Machine).Audit
 	return d
 }
 

@@ -143,7 +143,7 @@ func (m *Machine) partOf(s *session, id uint64) *session {
 }
 
 // SoleClient returns the session that has a client id to itself, and its node, or zeros.
-func (m *Machine) SoleClient(vhost, clientID string) (session, node uint64) {
+func (m *View) SoleClient(vhost, clientID string) (session, node uint64) {
 	v := m.vhost[vhost]
 	if v == nil || v.clients[clientID].sole == nil {
 		return 0, 0

@@ -86,7 +86,7 @@ func (m *Machine) listConflict(c *conflict) {
 
 // SessionConflicts returns the sessions that two clients have lately competed for, at most 16. A
 // conflict has ended if its Until has passed.
-func (m *Machine) SessionConflicts() (list []SessionConflict) {
+func (m *View) SessionConflicts() (list []SessionConflict) {
 	for _, c := range m.conflicts {
 		list = append(list, c.SessionConflict)
 	}

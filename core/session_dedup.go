@@ -122,7 +122,7 @@ func (t *token) none() bool { return len(t.Digest) == 0 && t.Sequence == 0 && le
 func (t *token) numbered() bool { return len(t.Digest) != digestBytes }
 
 // tokenOf returns the key by which a publish is deduplicated. It is valid until the next command.
-func (m *Machine) tokenOf(s *session, x *entry.Publish) token {
+func (m *View) tokenOf(s *session, x *entry.Publish) token {
 	if len(x.DedupID) == 0 {
 		return token{Publisher: x.Publisher, Sequence: x.Sequence}
 	}
@@ -166,7 +166,7 @@ const (
 	isTooOld // the sequence number is too old to check
 )
 
-func (m *Machine) recognise(s *session, t *token) dedupResult {
+func (m *View) recognise(s *session, t *token) dedupResult {
 	if !t.numbered() {
 		if _, ok := m.dedup.seen[digest(t.Digest)]; ok {
 			return isRepeated

@@ -109,6 +109,6 @@ func (m *Machine) holdings(s *session) Holdings {
 	return HoldsNothing
 }
 
-func (m *Machine) waitsForStandby() bool {
+func (m *View) waitsForStandby() bool {
 	return m.link.Confirms != entry.GateOff || m.link.Guard.Holds()
 }

@@ -24,7 +24,7 @@ type Namesake struct {
 }
 
 // Namesakes returns the oldest sessions that other users have under a key, and that could replace the user's own.
-func (m *Machine) Namesakes(vhost, user, owner, key string) (list []Namesake) {
+func (m *View) Namesakes(vhost, user, owner, key string) (list []Namesake) {
 	v := m.vhost[vhost]
 	if v == nil {
 		return nil
@@ -50,7 +50,7 @@ func (s *session) mayReplace(own *session) bool {
 }
 
 // ExclusiveQueues lists the names of up to limit exclusive queues of a session.
-func (m *Machine) ExclusiveQueues(session uint64, at *Place, limit int) (names []string) {
+func (m *View) ExclusiveQueues(session uint64, at *Place, limit int) (names []string) {
 	var all []*queue
 	if s := m.session[session]; s != nil {
 		all = s.exclusive
@@ -62,7 +62,7 @@ func (m *Machine) ExclusiveQueues(session uint64, at *Place, limit int) (names [
 }
 
 // SubscribedBindings lists the bindings that up to limit subscriptions of a session ask for, even if they were deleted.
-func (m *Machine) SubscribedBindings(session uint64, at *Place, limit int) (list []BindingInfo) {
+func (m *View) SubscribedBindings(session uint64, at *Place, limit int) (list []BindingInfo) {
 	var rest []*subscription
 	if s := m.session[session]; s != nil && s.subscriber != nil {
 		all := s.subscriber.subscriptions
@@ -77,7 +77,7 @@ func (m *Machine) SubscribedBindings(session uint64, at *Place, limit int) (list
 }
 
 // ConsumedQueues lists the queues of a session's consumers. It visits up to limit channels and consumers.
-func (m *Machine) ConsumedQueues(session uint64, at *Place, limit int) (names []string) {
+func (m *View) ConsumedQueues(session uint64, at *Place, limit int) (names []string) {
 	var channels []*channel
 	if s := m.session[session]; s != nil {
 		channels = s.channels

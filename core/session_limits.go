@@ -21,7 +21,7 @@ type holdings struct {
 	flyingMax int32 // constant; at this count deliveries start to pause
 }
 
-func (m *Machine) flyingMaxOf(s *session) int32 {
+func (m *View) flyingMaxOf(s *session) int32 {
 	if s.named() {
 		return int32(m.bounds.inFlight)
 	}

@@ -13,7 +13,7 @@ import (
 func narrowTenant(t *testing.T, level uint8) *tenant {
 	x := newTenantOf(t, core.NewNarrow(1), level)
 	x.check = func() {
-		if err := core.Audit(x.m); err != nil {
+		if err := x.m.Audit(); err != nil {
 			t.Fatal(err)
 		}
 	}

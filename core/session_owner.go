@@ -31,13 +31,13 @@ func (s *sessionRow) principal() string { return principal(s.User, s.Owner) }
 
 // OwnedSession describes a named session like NamedSession, but identifies an external user by
 // owner.
-func (m *Machine) OwnedSession(vhost, user, owner, key string) (SessionInfo, bool) {
+func (m *View) OwnedSession(vhost, user, owner, key string) (SessionInfo, bool) {
 	return m.NamedSession(vhost, principal(user, owner), key)
 }
 
 // HeldQueues lists the queues from which a named session has unsettled deliveries. It visits up to
 // limit deliveries. Several portions may name the same queue.
-func (m *Machine) HeldQueues(vhost, user, owner, key string, at *Place, limit int) (queues []string) {
+func (m *View) HeldQueues(vhost, user, owner, key string, at *Place, limit int) (queues []string) {
 	v := m.vhost[vhost]
 	id := sessionKey{principal(user, owner), key}
 	if v == nil || v.byKey[id] == nil {

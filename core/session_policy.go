@@ -76,7 +76,7 @@ func checkTexts(value any, t message.Table) string {
 
 // SessionPolicy returns the highest-priority policy that matches both the user and the connection's
 // name. Operator policies take precedence.
-func (m *Machine) SessionPolicy(vhost, user, connection string) SessionPolicy {
+func (m *View) SessionPolicy(vhost, user, connection string) SessionPolicy {
 	v := m.vhost[vhost]
 	if v == nil {
 		return SessionPolicy{Expiry: none}

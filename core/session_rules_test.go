@@ -566,13 +566,13 @@ func (w *world) compare(m *core.Machine) {
 			}
 		}
 	}
-	for _, s := range coretest.Sessions(m, "/") {
+	for _, s := range coretest.Sessions(&m.View, "/") {
 		got = append(got, fmt.Sprintf("s%d on %d epoch %d until %d in-flight %d", s.ID, s.Node, s.Epoch, s.ExpiresAt, s.InFlight))
 	}
 	for _, q := range w.queues {
 		want = append(want, fmt.Sprintf("%s ready %d unacked %d consumers %d", q.name, len(q.ready)+q.dead, unacked[q], len(q.consumers)))
 	}
-	for _, q := range coretest.Queues(m, "/") {
+	for _, q := range coretest.Queues(&m.View, "/") {
 		got = append(got, fmt.Sprintf("%s ready %d unacked %d consumers %d", q.Name, q.Ready, q.Unacknowledged, q.Consumers))
 	}
 	slices.Sort(got)

@@ -91,7 +91,7 @@ func TestIdleSessionsAreSmall(t *testing.T) {
 		if each > c.bytesMax {
 			t.Errorf("queues %v: an idle session takes %d bytes, at most %d are allowed", c.queues, each, c.bytesMax)
 		}
-		if n := len(coretest.Sessions(m, "/")); n != sessions {
+		if n := len(coretest.Sessions(&m.View, "/")); n != sessions {
 			t.Errorf("%d sessions", n)
 		}
 	}
@@ -148,7 +148,7 @@ func encode(cmds []entry.Command) []byte {
 // identified publishes messages with the deduplication ids first to last as one entry, and returns
 // how many were not duplicates.
 func identified(d *coretest.Driver, ref entry.Ref, first, last int) int {
-	before := coretest.Queues(d.Machine, "/")[0].Ready
+	before := coretest.Queues(&d.Machine.View, "/")[0].Ready
 	var cmds []entry.Command
 	for i := first; i <= last; i++ {
 		p := publish("x")
@@ -156,7 +156,7 @@ func identified(d *coretest.Driver, ref entry.Ref, first, last int) int {
 		cmds = append(cmds, p)
 	}
 	d.Batch(1, cmds...)
-	return coretest.Queues(d.Machine, "/")[0].Ready - before
+	return coretest.Queues(&d.Machine.View, "/")[0].Ready - before
 }
 
 func TestAWindowHoldsTheLast20000Ids(t *testing.T) {
@@ -167,7 +167,7 @@ func TestAWindowHoldsTheLast20000Ids(t *testing.T) {
 			t.Fatalf("%d of ids %d on were new", n, i)
 		}
 	}
-	last := coretest.Queues(d.Machine, "/")[0].Ready
+	last := coretest.Queues(&d.Machine.View, "/")[0].Ready
 	d.Restart()
 	if n := identified(d, ref, last-window, last-1); n != 0 {
 		t.Errorf("%d of the last %d ids were forgotten", n, window)
@@ -379,7 +379,7 @@ func TestARefusalReachesASessionWhoseChannelIsParked(t *testing.T) {
 	if len(fx) != 1 || fx[0].Text != "limit" {
 		t.Errorf("refused with %+v", fx)
 	}
-	if q := coretest.Queues(d.Machine, "/")[0]; q.Unacknowledged != 1 {
+	if q := coretest.Queues(&d.Machine.View, "/")[0]; q.Unacknowledged != 1 {
 		t.Errorf("%d deliveries are the session's still, want 1: to it the refusal is a lost connection", q.Unacknowledged)
 	}
 }
@@ -404,7 +404,7 @@ func TestAWindowThatIsUsedInTheVeryEntryOfItsEndStays(t *testing.T) {
 	},
 		entry.Batch{Commands: entry.Append(nil, &entry.Tick{})}))
 	d.Batch(1, marked(ref, "a"))
-	if q := coretest.Queues(d.Machine, "/")[0]; q.Ready != 2 {
+	if q := coretest.Queues(&d.Machine.View, "/")[0]; q.Ready != 2 {
 		t.Errorf("%d messages of two ids", q.Ready)
 	}
 }
@@ -415,7 +415,7 @@ func TestASessionMayEndInTheTickThatItsWindowEndsIn(t *testing.T) {
 	d.Stamp += 660_000
 	d.Control(&entry.Tick{})
 	d.Batch(1, marked(attached(d), "a"))
-	if q := coretest.Queues(d.Machine, "/")[0]; q.Ready != 2 {
+	if q := coretest.Queues(&d.Machine.View, "/")[0]; q.Ready != 2 {
 		t.Errorf("%d messages of an id in two sessions", q.Ready)
 	}
 }

@@ -53,7 +53,7 @@ func (m *Machine) countRelease(q *queue, r *ready.Ref) {
 
 // acquired returns how often a queue has taken a message back, with or without a failure. It
 // returns 0 if the queue does not count that.
-func (m *Machine) acquired(q *queue, r *ready.Ref) uint32 {
+func (m *View) acquired(q *queue, r *ready.Ref) uint32 {
 	if !q.counts() || !m.has(feature.AcquiredCounts) {
 		return 0
 	}

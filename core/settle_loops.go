@@ -110,7 +110,7 @@ func (m *Machine) listLoop(l *loop) {
 
 // Loops returns the queues in which a message was lately seen to loop, at most 16. A loop has ended if
 // its Until has passed.
-func (m *Machine) Loops() (list []Loop) {
+func (m *View) Loops() (list []Loop) {
 	for _, l := range m.looping {
 		if q := l.queue; !q.gone && !q.vhost.hidden() {
 			list = append(list, Loop{

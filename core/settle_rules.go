@@ -19,7 +19,7 @@ import (
 const byConsumer entry.Outcome = 1 << 5
 
 // QuorumRules returns the rules of the group's quorum queues.
-func (m *Machine) QuorumRules() entry.QuorumRules { return m.header.Rules }
+func (m *View) QuorumRules() entry.QuorumRules { return m.header.Rules }
 
 func (m *Machine) applyQuorumRules(x *entry.QuorumRules) {
 	if m.has(feature.OlderQuorumRules) {

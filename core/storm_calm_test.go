@@ -304,7 +304,7 @@ func (c *calm) stale(p *entry.Publish) bool {
 		return true
 	}
 	for _, v := range c.d.Machine.Vhosts() {
-		for _, s := range coretest.Sessions(c.d.Machine, v.Name) {
+		for _, s := range coretest.Sessions(&c.d.Machine.View, v.Name) {
 			if s.ID == p.Session {
 				return s.Epoch != p.Epoch || s.Node != c.node
 			}

@@ -24,7 +24,7 @@ var (
 const timeoutAction = "x-consumer-timeout-action"
 
 // TestEverythingTogether sends random commands for all features to one state machine. It has no
-// model, and checks invariants instead. core.Audit recounts the state after each entry.
+// model, and checks invariants instead. View.Audit recounts the state after each entry.
 // coretest.Driver compares the state machine, which restarts, with a replica that does not, and
 // with a standby. The types calm and inquest check every message and dead letter. Some runs add a
 // side table, whose rows must follow their messages and stay invisible to clients.
@@ -72,7 +72,7 @@ func newStorm(t *testing.T, seed uint64) *storm {
 	x := &storm{T: t, walks: storms, seed: seed, r: rand.New(rand.NewPCG(seed, 2))}
 	make := pick(x, core.New, core.NewFrugal, core.NewNarrow)
 	x.d = coretest.NewOf(x, make)
-	x.d.Audit = core.Audit
+	x.d.Audit = (*core.Machine).Audit
 	switch x.one(8) {
 	case 0, 1:
 		x.witnessed(make)
@@ -100,7 +100,7 @@ func (x *storm) witnessed(make func(uint64) *core.Machine) {
 	x.d.Audit = func(m *core.Machine) error {
 		n, err := core.AuditWitnesses(m)
 		x.witnesses += n
-		return errors.Join(err, core.Audit(m))
+		return errors.Join(err, m.Audit())
 	}
 }
 
@@ -304,7 +304,7 @@ func (x *storm) step() {
 func (x *storm) sessions(attached bool) []core.SessionInfo {
 	var all []core.SessionInfo
 	for _, v := range x.d.Machine.Vhosts() {
-		all = append(all, coretest.Sessions(x.d.Machine, v.Name)...)
+		all = append(all, coretest.Sessions(&x.d.Machine.View, v.Name)...)
 	}
 	return slices.DeleteFunc(all, func(s core.SessionInfo) bool { return attached && s.Node == 0 })
 }

@@ -184,7 +184,7 @@ type Kept struct {
 
 // Streams visits each stream with the half-open ranges of its offsets, in order. There is at least
 // one range, which may be empty.
-func (m *Machine) Streams(visit func(stream uint64, runs [][2]uint64)) {
+func (m *View) Streams(visit func(stream uint64, runs [][2]uint64)) {
 	for _, v := range m.vhosts {
 		for q := range v.queues.all() {
 			if q.stream != nil {
@@ -196,7 +196,7 @@ func (m *Machine) Streams(visit func(stream uint64, runs [][2]uint64)) {
 
 // StreamName returns the names of a stream and its vhost for display, or "" if the stream does not
 // exist.
-func (m *Machine) StreamName(stream uint64) string {
+func (m *View) StreamName(stream uint64) string {
 	for _, v := range m.vhosts {
 		if q := v.queue[uint32(stream)]; q != nil && q.stream != nil && q.stream.number() == stream {
 			return fmt.Sprintf("'%s' of vhost '%s'", q.Name, v.Name)

@@ -194,7 +194,7 @@ func (m *Machine) endReading(c *consumer) {
 
 // StreamPlace returns a stream's number (Kept.Stream), and the offset of the message that has
 // `before` messages ahead of it. It returns zeros if the queue is not a stream.
-func (m *Machine) StreamPlace(vhost, queue string, before int) (stream, offset uint64) {
+func (m *View) StreamPlace(vhost, queue string, before int) (stream, offset uint64) {
 	v := m.vhost[vhost]
 	if v == nil || v.queueByName[queue] == nil || v.queueByName[queue].stream == nil {
 		return 0, 0

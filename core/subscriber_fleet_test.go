@@ -74,7 +74,7 @@ func TestADeviceCostsTheSameInAFleetOfTenTimesTheSize(t *testing.T) {
 			t.Errorf("%s: %d steps among 300 devices, and %d among 3,000", c.name, few, many)
 		}
 	}
-	if got := len(coretest.Queues(large.m, "/")); got != 2*3000-5 || len(large.refusals) > 0 {
+	if got := len(coretest.Queues(&large.m.View, "/")); got != 2*3000-5 || len(large.refusals) > 0 {
 		t.Errorf("%d queues are listed; refusals %q", got, large.refusals)
 	}
 }
@@ -104,7 +104,7 @@ func TestABindingStaysUntilItsLastSubscriptionEnds(t *testing.T) {
 		})
 		for i, name := range order {
 			x.do(&entry.Unsubscribe{Ref: device(0), Name: name})
-			if got := len(coretest.Bindings(x.m, "/")); got != 3-i {
+			if got := len(coretest.Bindings(&x.m.View, "/")); got != 3-i {
 				t.Errorf("%d bindings after the end of %q, want %d", got, order[:i+1], 3-i)
 			}
 		}

@@ -67,7 +67,7 @@ type KeyedRetained struct {
 
 // KeyedRetained returns up to limit retained messages that each wait for an entry.RetainedRead.
 // It leaves out the vhosts that are suspended for a move.
-func (m *Machine) KeyedRetained(limit int) (list []KeyedRetained) {
+func (m *View) KeyedRetained(limit int) (list []KeyedRetained) {
 	if !m.has(feature.ExactTopics) {
 		return nil
 	}

@@ -29,7 +29,7 @@ func (c *consumer) sizeLimit() uint64 {
 
 // nextFitting returns the consumer with credit that gets a queue's first message, or nil if the message must wait for one
 // that has none. It also returns the work done in steps.
-func (m *Machine) nextFitting(q *queue) (next *consumer, steps int) {
+func (m *View) nextFitting(q *queue) (next *consumer, steps int) {
 	head := q.ready.top().Head()
 	needed := q.vhost.sizeOf(&head) + packetOverhead
 	if q.first == nil || q.first.sizeLimit() >= needed || q.set.singleActive || !m.has(feature.FittingMembers) {

@@ -23,7 +23,7 @@ func TestSubscribersMeetEverythingElse(t *testing.T) {
 	subscriberStorms.Run(func(seed uint64, operations int) {
 		x := &storm{T: t, seed: seed, r: rand.New(rand.NewPCG(seed, 2)), walks: subscriberStorms, calm: calm{off: true}}
 		x.d = coretest.NewOf(x, pick(x, core.New, core.NewThrifty, core.NewNarrow, core.NewSliced(600, 10)))
-		x.d.Audit = core.Audit
+		x.d.Audit = (*core.Machine).Audit
 		x.storm(0)
 		r := &relocation{from: x.d, to: x.d, origin: entry.CopyKey{ID: "v1"}}
 		for range operations {

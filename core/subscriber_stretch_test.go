@@ -29,7 +29,7 @@ func burst(n int) []entry.Command {
 // burstDriver returns a Driver whose session 2 subscribes to the bursts of session 1.
 func burstDriver(t *testing.T) *coretest.Driver {
 	d := coretest.New(t)
-	d.Audit = core.Audit
+	d.Audit = (*core.Machine).Audit
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v", Name: "/"})
 	d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref}, attachSubscriber("a"), &entry.SubscriberOpen{Ref: device(0)})
 	d.Batch(1, subscribesToBurst(0)...)

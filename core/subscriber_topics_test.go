@@ -72,7 +72,7 @@ func newTopicWorld(t *testing.T, seed, level uint64) *topicWorld {
 
 func topicWorldOf(t *testing.T, d *coretest.Driver, seed uint64) *topicWorld {
 	w := &topicWorld{t: t, d: d, r: rand.New(rand.NewPCG(seed, 3)), filters: map[entry.Subscription]uint64{}, retained: map[string]string{}}
-	w.d.Audit = core.Audit
+	w.d.Audit = (*core.Machine).Audit
 	w.d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
 	w.d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref})
 	for i := range w.refs {

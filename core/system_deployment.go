@@ -12,7 +12,7 @@ import (
 const ParameterDeployment = "\x00deployment"
 
 // Deployment returns the system group's ParameterDeployment. That is "" while any node may be too old to announce it.
-func (m *Machine) Deployment() string {
+func (m *View) Deployment() string {
 	if !m.has(feature.DeploymentID) {
 		return ""
 	}

@@ -35,7 +35,7 @@ func (p *parameter) compare(q *parameter) int {
 
 // Parameter returns a parameter's value, "" where it is not set. vhost is an ID, "" for the
 // cluster's own.
-func (m *Machine) Parameter(vhost, name string) string {
+func (m *View) Parameter(vhost, name string) string {
 	at, ok := slices.BinarySearchFunc(m.parameters, &parameter{parameterRow: parameterRow{Vhost: vhost, Name: name}}, (*parameter).compare)
 	if !ok {
 		return ""
@@ -47,7 +47,7 @@ func (m *Machine) Parameter(vhost, name string) string {
 type ParameterInfo struct{ Name, Value string }
 
 // Parameters lists the cluster-wide parameters by name.
-func (m *Machine) Parameters() (list []ParameterInfo) {
+func (m *View) Parameters() (list []ParameterInfo) {
 	for _, p := range m.parameters {
 		if p.Vhost == "" {
 			list = append(list, ParameterInfo{p.Name, p.Value})

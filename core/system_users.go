@@ -176,10 +176,10 @@ type TopicPermissionInfo struct{ User, Vhost, Exchange, Write, Read string }
 
 // AccessVersion changes whenever Users, Permissions or TopicPermissions do. It is 0 before the
 // first change.
-func (m *Machine) AccessVersion() uint64 { return m.access.version.Version }
+func (m *View) AccessVersion() uint64 { return m.access.version.Version }
 
 // Users lists the users by name.
-func (m *Machine) Users() []UserInfo {
+func (m *View) Users() []UserInfo {
 	list := make([]UserInfo, 0, len(m.access.users))
 	for _, u := range m.access.users {
 		list = append(list, UserInfo{Name: u.Name, Hash: u.Hash, Algorithm: u.Algorithm, Tags: splitTags(u.Tags),
@@ -196,7 +196,7 @@ func splitTags(tags string) []string {
 }
 
 // Permissions lists what users may do, by user and vhost.
-func (m *Machine) Permissions() []PermissionInfo {
+func (m *View) Permissions() []PermissionInfo {
 	list := make([]PermissionInfo, 0, len(m.access.permissions))
 	for _, p := range m.access.permissions {
 		list = append(list, PermissionInfo(p.permissionRow))
@@ -205,7 +205,7 @@ func (m *Machine) Permissions() []PermissionInfo {
 }
 
 // TopicPermissions lists topic permissions, by user, vhost and exchange.
-func (m *Machine) TopicPermissions() []TopicPermissionInfo {
+func (m *View) TopicPermissions() []TopicPermissionInfo {
 	list := make([]TopicPermissionInfo, 0, len(m.access.topicPermissions))
 	for _, p := range m.access.topicPermissions {
 		list = append(list, TopicPermissionInfo(p.topicPermissionRow))

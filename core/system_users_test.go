@@ -147,7 +147,7 @@ func TestARefusedCommandFailsItsChannelInItsPlace(t *testing.T) {
 	if got := only(fx, core.EffectConfirmed); len(got) != 1 || got[0].Count != 1 {
 		t.Errorf("confirmed: %+v, want the publish before", got)
 	}
-	if n := coretest.Queues(d.Machine, "/")[0].Ready; n != 1 {
+	if n := coretest.Queues(&d.Machine.View, "/")[0].Ready; n != 1 {
 		t.Errorf("%d messages, want the one before", n)
 	}
 }
@@ -159,7 +159,7 @@ func TestAHardRefusalFailsTheSessionWhoseChannelIsNotOpen(t *testing.T) {
 	if got := only(d.Batch(1, x, publish("after")), core.EffectRefused); len(got) != 1 || got[0].Code != core.CodeNotAllowed {
 		t.Errorf("refused: %+v", got)
 	}
-	if n := coretest.Queues(d.Machine, "/")[0].Ready; n != 0 {
+	if n := coretest.Queues(&d.Machine.View, "/")[0].Ready; n != 0 {
 		t.Errorf("%d messages entered after it", n)
 	}
 	soft := refuse(core.CodeAccessRefused)

@@ -171,11 +171,11 @@ type RegisteredVhost struct {
 func (v RegisteredVhost) Groups() []uint64 { return groupsOf(v.Group, v.Fragments) }
 
 // VhostsVersion changes whenever RegisteredVhosts does. It is 0 before the first vhost.
-func (m *Machine) VhostsVersion() uint64 { return m.vhostRegistry.Version }
+func (m *View) VhostsVersion() uint64 { return m.vhostRegistry.Version }
 
 // RegisteredVhosts lists the vhosts of the whole cluster and the tombstones of deleted ones, by
 // name and ID.
-func (m *Machine) RegisteredVhosts() []RegisteredVhost {
+func (m *View) RegisteredVhosts() []RegisteredVhost {
 	list := make([]RegisteredVhost, 0, len(m.vhostRegistry.list))
 	for _, r := range m.vhostRegistry.list {
 		list = append(list, m.registeredInfo(r))
@@ -185,7 +185,7 @@ func (m *Machine) RegisteredVhosts() []RegisteredVhost {
 }
 
 // RegisteredVhost returns the named vhost, or false if it is unknown or deleted.
-func (m *Machine) RegisteredVhost(name string) (RegisteredVhost, bool) {
+func (m *View) RegisteredVhost(name string) (RegisteredVhost, bool) {
 	r := m.vhostRegistry.byName[name]
 	if r == nil {
 		return RegisteredVhost{}, false
@@ -194,14 +194,14 @@ func (m *Machine) RegisteredVhost(name string) (RegisteredVhost, bool) {
 }
 
 // RegisteredVhostByID returns a vhost or its tombstone, or the zero value.
-func (m *Machine) RegisteredVhostByID(id string) RegisteredVhost {
+func (m *View) RegisteredVhostByID(id string) RegisteredVhost {
 	if r := m.vhostRegistry.byID[id]; r != nil {
 		return m.registeredInfo(r)
 	}
 	return RegisteredVhost{}
 }
 
-func (m *Machine) registeredInfo(r *registered) RegisteredVhost {
+func (m *View) registeredInfo(r *registered) RegisteredVhost {
 	return RegisteredVhost{
 		Protected:   m.Parameter(r.ID, ParameterProtected) != "",
 		ID:          r.ID,
@@ -226,7 +226,7 @@ type HeldVhost struct {
 }
 
 // HeldVhosts lists this group's vhosts in no order, except those being deleted.
-func (m *Machine) HeldVhosts() []HeldVhost {
+func (m *View) HeldVhosts() []HeldVhost {
 	list := make([]HeldVhost, 0, len(m.vhosts))
 	for _, v := range m.vhosts {
 		if v.listed() || v.restoring() {
@@ -237,7 +237,7 @@ func (m *Machine) HeldVhosts() []HeldVhost {
 }
 
 // HeldVhost returns the vhost with that id, or false if it is unknown or being deleted.
-func (m *Machine) HeldVhost(id string) (HeldVhost, bool) {
+func (m *View) HeldVhost(id string) (HeldVhost, bool) {
 	v := m.vhostByID(id)
 	if v == nil || v.Deleted {
 		return HeldVhost{}, false

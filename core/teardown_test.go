@@ -45,7 +45,7 @@ func crowded(t *testing.T, machine func(uint64) *core.Machine, attach entry.Atta
 	catchUp(d)
 	d.Stamp += 1000
 	d.Batch(2, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: bystander}, &entry.Qos{Ref: bystander, Prefetch: 1000})
-	d.Audit = core.Audit
+	d.Audit = (*core.Machine).Audit
 	d.Stamp += 1000
 	return d
 }
@@ -63,11 +63,11 @@ func outcomeOf(d *coretest.Driver, effects []core.Effect) (lines []string, ticks
 	for _, e := range only(effects, core.EffectDelivered) {
 		lines = append(lines, fmt.Sprint("delivered ", e.Session, e.Size, e.Redelivered))
 	}
-	for _, q := range coretest.Queues(d.Machine, "/") {
+	for _, q := range coretest.Queues(&d.Machine.View, "/") {
 		lines = append(lines, fmt.Sprint("queue ", q.Name, q.Ready))
 	}
-	return append(lines, fmt.Sprint(len(coretest.Exchanges(d.Machine, "/")), len(coretest.Bindings(d.Machine, "/")),
-		len(coretest.Sessions(d.Machine, "/")), len(coretest.Consumers(d.Machine, "/")), d.Live())), ticks
+	return append(lines, fmt.Sprint(len(coretest.Exchanges(&d.Machine.View, "/")), len(coretest.Bindings(&d.Machine.View, "/")),
+		len(coretest.Sessions(&d.Machine.View, "/")), len(coretest.Consumers(&d.Machine.View, "/")), d.Live())), ticks
 }
 
 func TestATeardownInSlicesHasTheResultOfOneAtOnce(t *testing.T) {

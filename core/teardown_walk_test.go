@@ -25,7 +25,7 @@ func TestTasksMeetEverythingElse(t *testing.T) {
 			for _, kind := range core.Tasks(m) {
 				kinds[kind] = true
 			}
-			return core.Audit(m)
+			return m.Audit()
 		}
 		x.storm(operations)
 		for ticks := 0; len(core.Tasks(x.d.Machine)) > 0; ticks++ {

@@ -191,7 +191,7 @@ func (m *Machine) schedule(o timed) {
 
 // timersOf returns the heap for an object's timer, and that heap's parent. Sessions and channels have
 // their own, because their timers requeue deliveries.
-func (m *Machine) timersOf(o timed) (own *vhostTimers, parent *timers) {
+func (m *View) timersOf(o timed) (own *vhostTimers, parent *timers) {
 	v := o.home()
 	switch o.timing().table {
 	case tableSession, tableChannel:
@@ -205,10 +205,10 @@ func (m *Machine) timersOf(o timed) (own *vhostTimers, parent *timers) {
 
 // NextDeadline returns the time (Unix ms) at which a Tick is due, or 0. A fenced group has no
 // deadline, because it ignores Ticks.
-func (m *Machine) NextDeadline() int64 { return m.nextTick(&m.link.Fence) }
+func (m *View) NextDeadline() int64 { return m.nextTick(&m.link.Fence) }
 
 // nextTick is NextDeadline for the cluster that has the given fence.
-func (m *Machine) nextTick(f *Fence) int64 {
+func (m *View) nextTick(f *Fence) int64 {
 	if f.Fenced {
 		return 0
 	}

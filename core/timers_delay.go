@@ -72,7 +72,7 @@ func (d *sessionDelays) code(c *rowCoder) {
 }
 
 // WatchesStalls reports whether the group has applied an entry.WatchStalls.
-func (m *Machine) WatchesStalls() bool { return m.header.WatchesStalls }
+func (m *View) WatchesStalls() bool { return m.header.WatchesStalls }
 
 func (m *Machine) applyWatchStalls(x *entry.WatchStalls) {
 	if !m.has(feature.FairTimers) {

@@ -351,7 +351,7 @@ func TestManyAbandonedQueuesDoNotOutlastALongAlarm(t *testing.T) {
 		for i := range queues {
 			left += x.ready(nth(i)) / 10
 		}
-		if err := core.Audit(x.m); err != nil || left != 16 || x.ready("mailbox") != 3 {
+		if err := x.m.Audit(); err != nil || left != 16 || x.ready("mailbox") != 3 {
 			t.Errorf("%s: %d queues of 1 MB are left, and %d messages in the mailbox: %v", name, left, x.ready("mailbox"), err)
 		}
 	}

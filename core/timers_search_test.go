@@ -292,10 +292,10 @@ func (x *timedRun) act(c *timedClient) {
 // finish runs the programs and all timers to their end. It describes any harm, and the queues that remain.
 func (x *timedRun) finish() (lines []string) {
 	x.pass(1_500_000)
-	if err := core.Audit(x.d.Machine); err != nil || x.d.Machine.NextDeadline() != 0 {
+	if err := x.d.Machine.Audit(); err != nil || x.d.Machine.NextDeadline() != 0 {
 		x.harm = append(x.harm, fmt.Sprint("a timer is left, or the audit fails: ", err))
 	}
-	for _, q := range coretest.Queues(x.d.Machine, "/") {
+	for _, q := range coretest.Queues(&x.d.Machine.View, "/") {
 		list, _, _ := x.d.Machine.Messages("/", q.Name, 0, 1000)
 		var jobs []string
 		for _, m := range list {

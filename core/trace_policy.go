@@ -47,7 +47,7 @@ func checkTrace(value any, _ message.Table) string {
 }
 
 // TracePolicies returns the vhosts that have a policy with the key "trace".
-func (m *Machine) TracePolicies() (vhosts []string) {
+func (m *View) TracePolicies() (vhosts []string) {
 	for _, v := range m.vhosts {
 		for _, p := range v.policies {
 			if _, ok := p.definition.Get(policyTrace); ok {
@@ -61,7 +61,7 @@ func (m *Machine) TracePolicies() (vhosts []string) {
 
 // TracePolicy returns the sampling that policies set for publishes with this exchange and routing
 // key, or false if they set none.
-func (m *Machine) TracePolicy(vhost, exchange, key string) (s Sampling, ok bool) {
+func (m *View) TracePolicy(vhost, exchange, key string) (s Sampling, ok bool) {
 	v := m.vhost[vhost]
 	if v == nil {
 		return s, false

@@ -59,7 +59,7 @@ type Together struct {
 	entries int
 }
 
-// Audit counts the feature pairs in m, and then runs the package's Audit.
+// Audit counts the feature pairs in m, and then audits it.
 func (t *Together) Audit(m *Machine) error {
 	t.entries++
 	for _, v := range m.vhosts {
@@ -67,7 +67,7 @@ func (t *Together) Audit(m *Machine) error {
 			t.count(viewOf(m, q))
 		}
 	}
-	return Audit(m)
+	return m.Audit()
 }
 
 func (t *Together) count(v *queueView) {

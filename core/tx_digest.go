@@ -50,7 +50,7 @@ func (g *gathered) code(c *rowCoder) {
 }
 
 // digest adds the new items of a channel's open transaction to its running hash.
-func (m *Machine) digest(h *channel) *gathered {
+func (m *View) digest(h *channel) *gathered {
 	g := &h.gathered
 	g.summed = m.has(feature.SummedTransactionHash)
 	for int(g.publishes.count) < len(h.Pending) {

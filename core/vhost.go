@@ -216,7 +216,7 @@ type vhost struct {
 	// Invariant: exactly the queues whose Holds is not empty, sorted by id.
 	reportQueues []*queue
 
-	// ignoring finds the objects for Machine.IgnoredArguments.
+	// ignoring finds the objects for View.IgnoredArguments.
 	//
 	// Invariant: exactly the queues for which ignoredOf names an argument, and the exchanges whose
 	// alternate exchange takes only the broker's messages.
@@ -346,7 +346,7 @@ func (m *Machine) createVhost(row vhostRow, fragments entry.Fragments) *vhost {
 	return v
 }
 
-func (m *Machine) vhostByID(id string) *vhost {
+func (m *View) vhostByID(id string) *vhost {
 	for _, v := range m.vhosts {
 		if v.ID == id && !v.hidden() {
 			return v
@@ -484,7 +484,7 @@ func (s *session) countMigrating(n int) {
 }
 
 // limitedSessions returns the number of a vhost's sessions that are not the broker's own.
-func (m *Machine) limitedSessions(v *vhost) int {
+func (m *View) limitedSessions(v *vhost) int {
 	if m.has(feature.UnlimitedMigrations) {
 		return v.sessions.len() - v.reporting - v.migrating
 	}

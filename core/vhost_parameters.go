@@ -16,7 +16,7 @@ const tableVhostParameter table = 40
 type vhostParameterRow struct {
 	Vhost                        uint32
 	Component, Name, Value, User string
-	Revision                     uint64 // see Machine.VhostParameterRevision
+	Revision                     uint64 // see View.VhostParameterRevision
 }
 
 type vhostParameter struct {
@@ -48,7 +48,7 @@ func (p *vhostParameter) compare(q *vhostParameter) int {
 type VhostParameterInfo struct{ Vhost, Component, Name, Value, User string }
 
 // VhostParameters lists a vhost's parameters by component and name.
-func (m *Machine) VhostParameters(vhost string) (list []VhostParameterInfo) {
+func (m *View) VhostParameters(vhost string) (list []VhostParameterInfo) {
 	if v := m.vhost[vhost]; v != nil {
 		list = v.parametersOf(nil)
 	}
@@ -56,7 +56,7 @@ func (m *Machine) VhostParameters(vhost string) (list []VhostParameterInfo) {
 }
 
 // AllVhostParameters lists the parameters of all vhosts in the group.
-func (m *Machine) AllVhostParameters() (list []VhostParameterInfo) {
+func (m *View) AllVhostParameters() (list []VhostParameterInfo) {
 	for _, v := range m.vhosts {
 		if v.listed() {
 			list = v.parametersOf(list)
@@ -68,7 +68,7 @@ func (m *Machine) AllVhostParameters() (list []VhostParameterInfo) {
 // VhostParameterRevision returns a number that is higher for a parameter whose value changed later
 // than another's in the same vhost. It is 0 for a value that was set before
 // feature.ParameterRevisions.
-func (m *Machine) VhostParameterRevision(vhost, component, name string) uint64 {
+func (m *View) VhostParameterRevision(vhost, component, name string) uint64 {
 	v := m.vhost[vhost]
 	if v == nil {
 		return 0

@@ -29,7 +29,7 @@ type Listener struct {
 }
 
 // Listeners returns a node's channels that consume the broker's events, log or firehose.
-func (m *Machine) Listeners(node uint64) (list []Listener) {
+func (m *View) Listeners(node uint64) (list []Listener) {
 	for _, v := range m.vhosts {
 		for _, q := range v.reportQueues {
 			for c := range q.consumers.all() {
@@ -44,18 +44,18 @@ func (m *Machine) Listeners(node uint64) (list []Listener) {
 
 // PredatesReportRules reports whether the group has had a feature level without
 // feature.ProtectedReports.
-func (m *Machine) PredatesReportRules() bool {
+func (m *View) PredatesReportRules() bool {
 	return m.header.Predates || (m.header.Level > 0 && !m.has(feature.ProtectedReports))
 }
 
 // TagsReportReaders reports whether the group was created by the one release whose readers of
 // reports needed a tag by default. An upgrade must not open the reports of such a cluster.
-func (m *Machine) TagsReportReaders() bool {
+func (m *View) TagsReportReaders() bool {
 	return m.header.Tagged || (m.has(feature.ProtectedReports) && !m.header.Predates && !m.has(feature.PermittedReaders))
 }
 
 // ReportsRefusal returns why a user who is barred from some reports may not read a queue, or "".
-func (m *Machine) ReportsRefusal(vhost, queue string, barred ReportSet) string {
+func (m *View) ReportsRefusal(vhost, queue string, barred ReportSet) string {
 	v := m.vhost[vhost]
 	if v == nil {
 		return ""

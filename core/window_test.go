@@ -87,7 +87,7 @@ func TestAClientCannotGiveANoAckDeliveryBack(t *testing.T) {
 		t.Errorf("%d contents alive before they are written, want 3", live)
 	}
 	d.Batch(1, &entry.ChannelClose{Ref: ref, Reply: true}, &entry.Written{Ref: ref, Tag: 3})
-	if q := coretest.Queues(d.Machine, "/")[0]; q.Ready != 0 || d.Live() != 0 {
+	if q := coretest.Queues(&d.Machine.View, "/")[0]; q.Ready != 0 || d.Live() != 0 {
 		t.Errorf("%d messages came back, %d contents alive; want none", q.Ready, d.Live())
 	}
 }

@@ -25,7 +25,7 @@ type Submitter interface {
 	// SubmitRelaxed is Submit, or with later SubmitLater, for commands whose results promise nothing
 	// durable. A group of the durability class "confirmed" may apply them before they are synced.
 	SubmitRelaxed(commands []byte, n int, later bool) error
-	// Preview is core.Machine.Preview. If the result is OK, it reflects every entry that any node had
+	// Preview is core.View.Preview. If the result is OK, it reflects every entry that any node had
 	// applied before the call. Preview sets the request's Now, and gives up within about a second.
 	Preview(core.PreviewRequest) core.Preview
 }

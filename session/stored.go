@@ -21,7 +21,7 @@ type Stored struct {
 }
 
 // In reports whether the queue, exchange or binding exists in the state machine.
-func (x Stored) In(m *core.Machine) (there bool) {
+func (x Stored) In(m *core.View) (there bool) {
 	switch {
 	case x.Binding:
 		return slices.ContainsFunc(m.BindingsFrom(x.Vhost, x.Source, x.Name, x.Queue), func(b core.BindingInfo) bool {

@@ -65,7 +65,7 @@ func TestUnreadableNamesAreRefusedBeforePermissionsAreChecked(t *testing.T) {
 // oldReplica is a fake replica that holds a queue that an earlier release has declared.
 type oldReplica struct {
 	Contents
-	machine *core.Machine
+	machine *core.View
 }
 
 func (r oldReplica) Has(x Stored) bool { return x.In(r.machine) }
@@ -98,7 +98,7 @@ func replicaWithQueue(t *testing.T, name string) oldReplica {
 	apply(1, &entry.Attach{Vhost: "/"})
 	apply(1, &entry.ChannelOpen{Ref: ref})
 	apply(1, &entry.QueueDeclare{Ref: ref, Name: name})
-	return oldReplica{machine: m}
+	return oldReplica{machine: &m.View}
 }
 
 func TestAQueueThatAnEarlierVersionStoredStaysUsable(t *testing.T) {

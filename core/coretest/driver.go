@@ -324,7 +324,7 @@ func (d *Driver) Loaded() *core.Machine {
 func sizes(m *core.Machine) string {
 	var out strings.Builder
 	for _, v := range m.Vhosts() {
-		for _, q := range Queues(m, v.Name) {
+		for _, q := range Queues(&m.View, v.Name) {
 			fmt.Fprintf(&out, "%s: %d ready in %d bytes, %d unacknowledged in %d\n",
 				q.Name, q.Ready, q.ReadyBytes, q.Unacknowledged, q.UnacknowledgedBytes)
 		}

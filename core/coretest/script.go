@@ -455,7 +455,7 @@ func deliveryFlags(e *core.Effect) string {
 func (d *Driver) state() string {
 	var out strings.Builder
 	for _, v := range d.Machine.Vhosts() {
-		for _, q := range Queues(d.Machine, v.Name) {
+		for _, q := range Queues(&d.Machine.View, v.Name) {
 			waiting := ""
 			if q.Waiting > 0 {
 				waiting = fmt.Sprintf(" waiting=%d", q.Waiting)
@@ -464,14 +464,14 @@ func (d *Driver) state() string {
 				q.Name, q.Ready, q.Unacknowledged, waiting, q.Consumers, q.ReadyBytes,
 				strings.TrimRight(" "+q.Policy+" "+q.OperatorPolicy, " "))
 		}
-		for _, c := range Consumers(d.Machine, v.Name) {
+		for _, c := range Consumers(&d.Machine.View, v.Name) {
 			waits := ""
 			if !c.Active {
 				waits = " waits"
 			}
 			fmt.Fprintf(&out, "consumer %s of %s on s%d.%d in-flight=%d%s\n", c.Tag, c.Queue, c.Session, c.Channel, c.InFlight, waits)
 		}
-		for _, s := range Sessions(d.Machine, v.Name) {
+		for _, s := range Sessions(&d.Machine.View, v.Name) {
 			where := fmt.Sprintf("on node %d", s.Node)
 			if !s.Attached {
 				where = fmt.Sprintf("detached until %d", s.ExpiresAt)
@@ -485,12 +485,12 @@ func (d *Driver) state() string {
 func (d *Driver) topology() string {
 	var out strings.Builder
 	for _, v := range d.Machine.Vhosts() {
-		for _, x := range Exchanges(d.Machine, v.Name) {
+		for _, x := range Exchanges(&d.Machine.View, v.Name) {
 			if x.Name != "" && !strings.HasPrefix(x.Name, "amq.") {
 				fmt.Fprintf(&out, "exchange %s %s\n", x.Name, x.Type)
 			}
 		}
-		for _, b := range Bindings(d.Machine, v.Name) {
+		for _, b := range Bindings(&d.Machine.View, v.Name) {
 			fmt.Fprintf(&out, "binding %s -> %s key=%q\n", b.Source, b.Destination, b.Key)
 		}
 	}

@@ -3,7 +3,7 @@ package entry
 // KindLetterRead needs feature.LetterHeadersFromLog.
 const KindLetterRead = KindModify + 1
 
-// LetterRead supplies the record, without its body, of a dead letter that core.Machine.Unread has
+// LetterRead supplies the record, without its body, of a dead letter that core.View.Unread has
 // listed. Record is empty if it could not be read.
 type LetterRead struct {
 	Vhost  uint32

@@ -35,7 +35,7 @@ type (
 		Queue  string
 		Number uint64
 	}
-	// DelayEnd cancels or releases a delayed message that core.Machine.Holdings has listed. The names
+	// DelayEnd cancels or releases a delayed message that core.View.Holdings has listed. The names
 	// decide the permissions, and the command does nothing unless they are the message's.
 	DelayEnd struct {
 		Ref

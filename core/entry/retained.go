@@ -4,7 +4,7 @@ package entry
 const KindRetainedRead Kind = 240
 
 // RetainedRead is the control command that supplies the topic of a retained message that
-// core.Machine.KeyedRetained has listed.
+// core.View.KeyedRetained has listed.
 type RetainedRead struct {
 	Vhost       uint32
 	Name, Topic string
@@ -22,7 +22,7 @@ func (x *RetainedRead) code(c *coder) {
 // KindRetainedDelete needs feature.RetainedDeletion.
 const KindRetainedDelete = KindRetainedRead + 1
 
-// RetainedDelete deletes a retained message that core.Machine.Retained has listed, unless it was
+// RetainedDelete deletes a retained message that core.View.Retained has listed, unless it was
 // replaced meanwhile. Subscribers get no message. In the reply, Messages is 1 if the message was
 // deleted, and otherwise 0.
 type RetainedDelete struct {

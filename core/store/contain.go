@@ -61,13 +61,13 @@ const stuckAfter = 500 * time.Millisecond
 
 // TryView calls f with the state machine, for monitoring. Unlike View, it returns false without
 // calling f while the group is stuck in one entry. Safe from any goroutine.
-func (g *Group) TryView(f func(*core.Machine)) bool {
+func (g *Group) TryView(f func(*core.View)) bool {
 	if !g.machineMu.TryLock() && !g.awaitMachine() {
 		return false
 	}
 	defer g.machineMu.Unlock()
 	if m, ok := g.m.(*core.Machine); ok {
-		f(m)
+		f(&m.View)
 	}
 	return true
 }
@@ -108,7 +108,7 @@ func (g *Group) awaitMachine() bool {
 // the group is stuck in an entry, it returns the values from before that entry. Safe from any
 // goroutine.
 func (g *Group) Link() (link core.Link, stamp int64) {
-	if g.TryView(func(m *core.Machine) { link, stamp = m.Link(), m.Stamp() }) {
+	if g.TryView(func(m *core.View) { link, stamp = m.Link(), m.Stamp() }) {
 		return link, stamp
 	}
 	g.marks.Lock()

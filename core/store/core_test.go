@@ -317,7 +317,7 @@ func TestCoreMachineTravelsBySnapshot(t *testing.T) {
 func TestTheLevelFollowsTheStateAndIsReadWithoutItsLock(t *testing.T) {
 	check := func(b *broker, when string, want uint64) {
 		t.Helper()
-		b.g.View(func(m *core.Machine) {
+		b.g.View(func(m *core.View) {
 			if got := b.g.Level(); got != want || m.Level() != want {
 				t.Errorf("%s: the level is %d, and that of the state %d, want %d", when, got, m.Level(), want)
 			}

@@ -105,7 +105,7 @@ func (g *Group) Deliver(effects, bodies []byte) error {
 		return err
 	}
 	if summary == nil && !g.Fed().Active && g.Conf() != nil { // a snapshot has skipped entries
-		g.View(func(m *core.Machine) { summary = m.Summary() })
+		g.View(func(m *core.View) { summary = m.Summary() })
 	}
 	g.changeFed(func(f *Fed) {
 		g.fx.Linked = g.fx.Linked || !f.Active
@@ -123,7 +123,7 @@ func (g *Group) handOver() {
 		return
 	}
 	next := Fed{Active: true, Index: g.applied.index}
-	g.View(func(m *core.Machine) { next.Summary = m.Summary() })
+	g.View(func(m *core.View) { next.Summary = m.Summary() })
 	g.changeFed(func(f *Fed) { *f = next })
 }
 

@@ -294,7 +294,7 @@ func (g *Group) RollingHash() (index, hash uint64) {
 	return g.applied.index, g.applied.hash
 }
 
-// Standing returns the group's replication role and position: see core.Machine.Standing.
+// Standing returns the group's replication role and position: see core.View.Standing.
 func (g *Group) Standing() (standby bool, position, since uint64) {
 	g.machineMu.Lock()
 	defer g.machineMu.Unlock()
@@ -323,11 +323,11 @@ func (g *Group) Conf() []byte {
 
 // View runs f between two entries; f may only read, and the group applies nothing while it runs. f
 // must not call the group. Safe from any goroutine.
-func (g *Group) View(f func(*core.Machine)) {
+func (g *Group) View(f func(*core.View)) {
 	g.machineMu.Lock()
 	defer g.machineMu.Unlock()
 	if m, ok := g.m.(*core.Machine); ok {
-		f(m)
+		f(&m.View)
 	}
 }
 
@@ -343,16 +343,16 @@ func (g *Group) setMachine(m machine) {
 	}
 }
 
-// Incarnation returns a node's registration: see core.Machine.Incarnation.
+// Incarnation returns a node's registration: see core.View.Incarnation.
 func (g *Group) Incarnation(node uint64) (incarnation, nonce, seq uint64) {
 	g.machineMu.Lock()
 	defer g.machineMu.Unlock()
 	return g.m.Incarnation(node)
 }
 
-// Relaxes implements replication.Machine: see core.Machine.Relaxes.
+// Relaxes implements replication.Machine: see core.View.Relaxes.
 func (g *Group) Relaxes() (class, now bool) {
-	g.View(func(m *core.Machine) { class, now = m.Relaxes() })
+	g.View(func(m *core.View) { class, now = m.Relaxes() })
 	return class, now
 }
 

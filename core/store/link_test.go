@@ -17,7 +17,7 @@ const term = 1
 
 // link returns the group's state of replication between clusters.
 func (b *broker) link() (l core.Link) {
-	b.g.View(func(m *core.Machine) { l = m.Link() })
+	b.g.View(func(m *core.View) { l = m.Link() })
 	return l
 }
 
@@ -91,7 +91,7 @@ func TestASeedMakesAStandbyThatFollows(t *testing.T) {
 	if i, h := to.g.RollingHash(); i != at || h != hash || string(to.g.Conf()) != "one voter" {
 		t.Errorf("seeded at %d with hash %x and membership %q, want %d and %x", i, h, to.g.Conf(), at, hash)
 	}
-	to.g.View(func(m *core.Machine) {
+	to.g.View(func(m *core.View) {
 		if m.ClusterID() != "" || m.Link() != (core.Link{}) {
 			t.Errorf("the source's own facts were carried: cluster %q, link %+v", m.ClusterID(), m.Link())
 		}

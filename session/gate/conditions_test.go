@@ -15,7 +15,7 @@ import (
 type summarized struct{ summary *core.Summary }
 
 func (*summarized) Applied() (index, term uint64)         { return 10, 1 }
-func (*summarized) View(f func(*core.Machine))            { f(core.New(1)) }
+func (*summarized) View(f func(*core.View))               { f(&core.New(1).View) }
 func (s *summarized) Feed() (bool, uint64, *core.Summary) { return true, 10, s.summary }
 
 var testNow = time.Unix(1000, 0)

@@ -14,7 +14,7 @@ func (g *group) index() uint64 {
 // read loads the gate's state and the vhosts' policies from the local replica, or from the summary
 // that another node's replica has sent. g.mu is held.
 func (g *group) read() {
-	g.g.View(func(m *core.Machine) { // the state machine is not replaced meanwhile
+	g.g.View(func(m *core.View) { // the state machine is not replaced meanwhile
 		var s *core.Summary
 		g.fed, _, s = g.g.Feed()
 		switch g.unknown = g.fed && s == nil; {
@@ -35,7 +35,7 @@ func (g *group) sessionVhost(e *core.Effect) (name string) {
 	if fed, _, _ := g.g.Feed(); fed {
 		return g.gate.o.VhostOf(g.id, e)
 	}
-	g.g.View(func(m *core.Machine) { name = m.SessionVhost(e.Session) })
+	g.g.View(func(m *core.View) { name = m.SessionVhost(e.Session) })
 	return name
 }
 
@@ -47,7 +47,7 @@ const fedDeliveries = 1 << 20
 // inFlight returns how many deliveries of a session are not settled. g.mu is held.
 func (g *group) inFlight(session uint64, b *heldEffects) (n int) {
 	if !g.fed {
-		g.g.View(func(m *core.Machine) { n = m.SessionInFlight(session) })
+		g.g.View(func(m *core.View) { n = m.SessionInFlight(session) })
 		return n
 	}
 	for i := range b.items {

@@ -16,7 +16,7 @@ type fedGroup struct {
 }
 
 func (*fedGroup) Applied() (index, term uint64)         { return 0, 0 }
-func (*fedGroup) View(f func(*core.Machine))            { f(core.New(dataGroup)) }
+func (*fedGroup) View(f func(*core.View))               { f(&core.New(dataGroup).View) }
 func (g *fedGroup) Feed() (bool, uint64, *core.Summary) { return true, g.index, g.summary }
 
 func TestAFedNodeHoldsEverythingUntilItHasTheSummary(t *testing.T) {

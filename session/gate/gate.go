@@ -15,7 +15,7 @@ import (
 // Group is the gate's view of a group on this node. *store.Group implements it.
 type Group interface {
 	Applied() (index, term uint64)
-	View(f func(*core.Machine))
+	View(f func(*core.View))
 	// Feed reports whether the group's effects currently come from another node's replica. If so, it
 	// returns the last entry whose effects have arrived, and a summary of the policies and replication
 	// state at that entry, or nil. It may be called within View. When anything but the index changes,
@@ -281,7 +281,7 @@ func (g *group) applied() (p position) {
 // still being applied, because queries can already see its changes.
 func (g *group) visible() position {
 	at := g.applied()
-	g.g.View(func(m *core.Machine) { at.index = max(at.index, m.Applying()) })
+	g.g.View(func(m *core.View) { at.index = max(at.index, m.Applying()) })
 	return at
 }
 

@@ -20,7 +20,7 @@ type machine struct{ *coretest.Driver }
 func (m machine) Applied() (index, term uint64)     { return m.Index, 1 }
 func (machine) Feed() (bool, uint64, *core.Summary) { return false, 0, nil }
 
-func (m machine) View(f func(*core.Machine)) { f(m.Machine) }
+func (m machine) View(f func(*core.View)) { f(&m.Machine.View) }
 
 const (
 	dataGroup = 1

@@ -69,7 +69,7 @@ func (x *Gate) Kept(id, index uint64, kept []core.Kept) {
 }
 
 func (g *group) streamVhost(stream uint64) (name string) {
-	g.g.View(func(m *core.Machine) { name = m.StreamVhost(stream) })
+	g.g.View(func(m *core.View) { name = m.StreamVhost(stream) })
 	return name
 }
 

@@ -14,7 +14,7 @@ import (
 const unknownAuthor = "(unknown\tauthor)"
 
 // Stored returns a stored parameter as a bridge, without the vhost's id.
-func Stored(m *core.Machine, p core.VhostParameterInfo) Bridge {
+func Stored(m *core.View, p core.VhostParameterInfo) Bridge {
 	return Bridge{
 		Vhost: p.Vhost, Component: p.Component, Name: p.Name, Value: p.Value, User: p.User,
 		Revision: m.VhostParameterRevision(p.Vhost, p.Component, p.Name),
@@ -22,7 +22,7 @@ func Stored(m *core.Machine, p core.VhostParameterInfo) Bridge {
 }
 
 // FindStored returns a stored parameter as a bridge, and whether it exists.
-func FindStored(m *core.Machine, vhost, component, name string) (Bridge, bool) {
+func FindStored(m *core.View, vhost, component, name string) (Bridge, bool) {
 	list := m.VhostParameters(vhost)
 	at := slices.IndexFunc(list, func(p core.VhostParameterInfo) bool { return p.Component == component && p.Name == name })
 	if at < 0 {
@@ -52,7 +52,7 @@ func FederationDigest(p core.PolicyInfo) string {
 
 // PolicyAuthor returns the record of the user who set a federating policy, or the zero Bridge for a
 // policy that an older release has stored without one.
-func PolicyAuthor(m *core.Machine, p core.PolicyInfo) Bridge {
+func PolicyAuthor(m *core.View, p core.PolicyInfo) Bridge {
 	record, there := FindStored(m, p.Vhost, ComponentPolicyAuthor, p.Name)
 	if there && record.Value != FederationDigest(p) {
 		record.User = unknownAuthor // the record is of a refused change, so it must grant no rights

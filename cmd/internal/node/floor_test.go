@@ -134,7 +134,7 @@ func TestClustersThatAreFoundedAtTheSameMomentAreDifferentDeployments(t *testing
 	for range 2 {
 		simulate(t, func(t *testing.T) {
 			n := serving(t, settings(t, 1))
-			n.groups.View(groups.System, func(m *core.Machine) { ids[m.Deployment()] = true })
+			n.groups.View(groups.System, func(m *core.View) { ids[m.Deployment()] = true })
 		})
 	}
 	if len(ids) != 2 || ids[""] {

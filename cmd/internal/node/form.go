@@ -286,7 +286,7 @@ func servesFirstVhost(set *groups.Set, name string) bool {
 // registeredFirst returns the first vhost as the system group has it, and whether any vhost was
 // ever registered.
 func registeredFirst(set *groups.Set, name string) (v core.RegisteredVhost, there, ever bool) {
-	set.View(groups.System, func(m *core.Machine) {
+	set.View(groups.System, func(m *core.View) {
 		if ever = m.VhostsVersion() > 0; ever {
 			v, there = m.RegisteredVhost(name)
 		}
@@ -295,7 +295,7 @@ func registeredFirst(set *groups.Set, name string) (v core.RegisteredVhost, ther
 }
 
 func hasUsers(set *groups.Set) (has bool) {
-	set.View(groups.System, func(m *core.Machine) { has = len(m.Users()) > 0 })
+	set.View(groups.System, func(m *core.View) { has = len(m.Users()) > 0 })
 	return has
 }
 

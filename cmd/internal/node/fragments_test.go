@@ -90,7 +90,7 @@ func confirmIn(t *testing.T, h *amqp.Channel, exchange, key string, count int) {
 // topologyIn describes a node's replica of one fragment.
 func topologyIn(n *Node, group uint64) string {
 	var lines []string
-	n.groups.View(group, func(m *core.Machine) {
+	n.groups.View(group, func(m *core.View) {
 		v, _ := m.Vhost("jobs")
 		lines = append(lines, fmt.Sprint(m.Policies("jobs"), v.MaxQueues, m.FragmentState(v.ID)))
 		for _, q := range coretest.Queues(m, "jobs") {
@@ -199,7 +199,7 @@ func TestAFragmentedVhostLooksLikeOneAtANodeWithoutReplicas(t *testing.T) {
 		wantClosed(t, closed, "session closed")
 		adminCall(t, proxy, "DELETE", "/api/vhosts/jobs", "", 204)
 		for _, group := range groups {
-			full.groups.View(group, func(m *core.Machine) {
+			full.groups.View(group, func(m *core.View) {
 				if _, held := m.Vhost("jobs"); held {
 					t.Errorf("group %d still has its fragment", group)
 				}
@@ -552,7 +552,7 @@ func TestTheNewestTopologyWinsOverTheFirstFragments(t *testing.T) {
 		first, second := v.Fragments.Groups()[0], v.Fragments.Groups()[1]
 		for step, queue := range []string{"complete", "orphaned"} {
 			var from entry.Topology
-			n.groups.View(second, func(m *core.Machine) { from = m.FragmentState(v.ID).Topology })
+			n.groups.View(second, func(m *core.View) { from = m.FragmentState(v.ID).Topology })
 			to := entry.Topology{Version: from.Version + 5, Step: uint64(step)}
 			cmd := &entry.TopologyCopy{
 				VhostID: v.ID,

@@ -13,7 +13,7 @@ import (
 // mappingIn returns the queues to which the exchanges "old" and "new" of a vhost send some keys.
 func mappingIn(t *testing.T, n *Node, vhost string) (text string) {
 	for _, group := range n.groups.Data() {
-		n.groups.View(group, func(m *core.Machine) {
+		n.groups.View(group, func(m *core.View) {
 			if _, here := m.Vhost(vhost); !here {
 				return
 			}

@@ -171,7 +171,7 @@ func exhaustAllowance(t *testing.T, n *Node, user string) (accepted int) {
 
 // stateSize describes the number of a vhost's objects and messages.
 func stateSize(n *Node) (text string) {
-	n.lookups.ReplicaOf("/").State.View(func(m *core.Machine) {
+	n.lookups.ReplicaOf("/").State.View(func(m *core.View) {
 		queues := coretest.Queues(m, "/")
 		messages := 0
 		for _, q := range queues {

@@ -158,7 +158,7 @@ func (n *Node) isPaired() bool {
 func (n *Node) mayHoldMessages() bool {
 	for _, id := range n.groups.Data() {
 		var vhosts []core.VhostInfo
-		if !n.groups.TryView(id, func(m *core.Machine) { vhosts = m.Vhosts() }) {
+		if !n.groups.TryView(id, func(m *core.View) { vhosts = m.Vhosts() }) {
 			return true
 		}
 		for _, v := range vhosts {
@@ -178,7 +178,7 @@ func (n *Node) queuesMayHoldMessages(group uint64, vhost string) bool {
 	var at core.Place
 	for !at.Ended() {
 		var page []core.QueueInfo
-		if !n.groups.TryView(group, func(m *core.Machine) { page = m.Queues(vhost, &at, queuesPage) }) || slices.ContainsFunc(page, holds) {
+		if !n.groups.TryView(group, func(m *core.View) { page = m.Queues(vhost, &at, queuesPage) }) || slices.ContainsFunc(page, holds) {
 			return true
 		}
 	}

@@ -51,7 +51,7 @@ func awaits(t *testing.T, nodes ...*Node) {
 
 // scheduledRise returns the rise of the feature level that the system group has scheduled.
 func scheduledRise(n *Node) (r core.Rise) {
-	n.groups.View(groups.System, func(m *core.Machine) { r = m.Rise() })
+	n.groups.View(groups.System, func(m *core.View) { r = m.Rise() })
 	return r
 }
 

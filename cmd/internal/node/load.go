@@ -304,7 +304,7 @@ func (n *Node) dropFirstUser(ctx context.Context, sources []definitions.Source) 
 }
 
 func hasUser(set *groups.Set, name string) (has bool) {
-	set.View(groups.System, func(m *core.Machine) {
+	set.View(groups.System, func(m *core.View) {
 		has = slices.ContainsFunc(m.Users(), func(u core.UserInfo) bool { return u.Name == name })
 	})
 	return has

@@ -14,8 +14,8 @@ import (
 )
 
 var (
-	testNames   = groups.NewListing("test-names", (*core.Machine).QueueNames)
-	testPadding = groups.NewQuery("test-padding", func(_ *core.Machine, bytes int) []byte { return make([]byte, bytes) })
+	testNames   = groups.NewListing("test-names", (*core.View).QueueNames)
+	testPadding = groups.NewQuery("test-padding", func(_ *core.View, bytes int) []byte { return make([]byte, bytes) })
 )
 
 func TestQueriesReadARemoteGroup(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 func TestVhostsLeftHalfDoneAreFinishedAfterARestart(t *testing.T) {
 	t.Parallel()
 	id := uuid.NewString()
-	registered := func(m *core.Machine) bool {
+	registered := func(m *core.View) bool {
 		_, is := m.RegisteredVhost("v")
 		return is
 	}
@@ -27,10 +27,10 @@ func TestVhostsLeftHalfDoneAreFinishedAfterARestart(t *testing.T) {
 		carryOut(t, n, groups.System, &entry.VhostPut{ID: id, Name: "v", Groups: 2}, registered)
 	}
 	tombstone := func(n *Node) {
-		carryOut(t, n, groups.System, &entry.VhostBury{ID: id}, func(m *core.Machine) bool { return !registered(m) })
+		carryOut(t, n, groups.System, &entry.VhostBury{ID: id}, func(m *core.View) bool { return !registered(m) })
 	}
 	create := func(n *Node, group uint64) {
-		carryOut(t, n, group, &entry.VhostCreate{ID: id, Name: "v"}, func(m *core.Machine) bool {
+		carryOut(t, n, group, &entry.VhostCreate{ID: id, Name: "v"}, func(m *core.View) bool {
 			_, is := m.HeldVhost(id)
 			return is
 		})
@@ -90,13 +90,13 @@ func permitIn(t *testing.T, n *Node, vhost string) {
 
 // carryOut proposes a command directly to one group, without the steps that normally follow it, and
 // waits until done reports that it is applied.
-func carryOut(t *testing.T, n *Node, group uint64, cmd entry.Command, done func(*core.Machine) bool) {
+func carryOut(t *testing.T, n *Node, group uint64, cmd entry.Command, done func(*core.View) bool) {
 	t.Helper()
 	if err := local(n, group).Raft().Control(entry.Append(nil, cmd)); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the command is carried out", func() (is bool) {
-		n.groups.View(group, func(m *core.Machine) { is = done(m) })
+		n.groups.View(group, func(m *core.View) { is = done(m) })
 		return is
 	})
 }

@@ -124,7 +124,7 @@ func (r reports) evictConsumers(ctx context.Context) (found bool) {
 	for _, replica := range r.n.groups.Replicas()[1:] {
 		var consumers []core.Listener
 		if replica.Current() {
-			r.n.groups.TryView(replica.ID, func(m *core.Machine) { consumers = m.Listeners(r.n.plan.Node) })
+			r.n.groups.TryView(replica.ID, func(m *core.View) { consumers = m.Listeners(r.n.plan.Node) })
 		} else if s := replica.Summary(); s != nil && slices.ContainsFunc(s.Vhosts, bound) {
 			ctx, cancel := context.WithTimeout(ctx, 10*bindingsInterval)
 			consumers, _ = r.n.lookups.ReportConsumers(ctx, replica.ID) // the next round asks again
@@ -180,7 +180,7 @@ func (r reports) traits(replica *groups.Replica, vhost string) (t core.VhostTrai
 	if s := replica.Summary(); s != nil {
 		return s.Traits(vhost), true
 	}
-	replica.View(func(m *core.Machine) { t, known = m.Traits(vhost), replica.Current() })
+	replica.View(func(m *core.View) { t, known = m.Traits(vhost), replica.Current() })
 	return t, known
 }
 

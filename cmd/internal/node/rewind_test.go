@@ -318,7 +318,7 @@ func TestOnlyTheFormerPrimaryReceivesTheCuts(t *testing.T) {
 		}
 		for i, c := range cuts {
 			var l core.Link
-			standby.groups.View(uint64(i), func(m *core.Machine) { l = m.Link() })
+			standby.groups.View(uint64(i), func(m *core.View) { l = m.Link() })
 			if c.Here.Index != l.Since-1 || c.Former.Position != l.Position || c.Fingerprint != l.Print {
 				t.Errorf("%+v of %+v", c, l)
 			}

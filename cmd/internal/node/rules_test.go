@@ -23,7 +23,7 @@ func TestANewClusterHasTheOlderRulesAtOnce(t *testing.T) {
 		n := serving(t, c)
 		dial(t, n)
 		for _, group := range n.groups.Data() {
-			n.groups.View(group, func(m *core.Machine) {
+			n.groups.View(group, func(m *core.View) {
 				if m.QuorumRules() != c.QuorumRules() || !m.ClientRules().RelaxedChecks {
 					t.Errorf("group %d has the rules %+v and %+v", group, m.QuorumRules(), m.ClientRules())
 				}
@@ -98,7 +98,7 @@ func TestOnlyASetValueReplacesAGroupsRule(t *testing.T) {
 		stop(t, n)
 		n = serving(t, c)
 		time.Sleep(5 * time.Second)
-		n.groups.View(1, func(m *core.Machine) {
+		n.groups.View(1, func(m *core.View) {
 			if got := m.QuorumRules(); got != (entry.QuorumRules{NackCounts: true, HasLimit: true, Limit: -1}) {
 				t.Errorf("the group has the rules %+v", got)
 			}

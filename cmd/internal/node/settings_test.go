@@ -66,15 +66,15 @@ func TestEveryReloadableSettingTakesEffect(t *testing.T) {
 		return strings.Contains(body, text)
 	}
 	quotas := func() (q entry.Quotas) {
-		n.groups.View(1, func(m *core.Machine) { q = m.Quotas() })
+		n.groups.View(1, func(m *core.View) { q = m.Quotas() })
 		return q
 	}
 	rules := func() (r entry.QuorumRules) {
-		n.groups.View(1, func(m *core.Machine) { r = m.QuorumRules() })
+		n.groups.View(1, func(m *core.View) { r = m.QuorumRules() })
 		return r
 	}
 	clients := func() (r entry.ClientRules) {
-		n.groups.View(1, func(m *core.Machine) { r = m.ClientRules() })
+		n.groups.View(1, func(m *core.View) { r = m.ClientRules() })
 		return r
 	}
 	mqtt := func() *endpoint.MQTTOptions {
@@ -130,7 +130,7 @@ func TestEveryReloadableSettingTakesEffect(t *testing.T) {
 		}},
 
 		"consumer-timeout-seconds": {"7", func() (ok bool) {
-			n.groups.View(1, func(m *core.Machine) { ok = m.ConsumerTimeout().Millis == 7000 })
+			n.groups.View(1, func(m *core.View) { ok = m.ConsumerTimeout().Millis == 7000 })
 			return ok
 		}},
 		"max-message-bytes": {"3", func() bool {

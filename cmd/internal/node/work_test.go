@@ -22,7 +22,7 @@ const stepsMax = 5_000_000
 // workOf sums up the step counters of a node's data groups.
 func workOf(n *Node) (sum core.Work) {
 	for _, g := range n.groups.All() {
-		n.groups.View(g, func(m *core.Machine) {
+		n.groups.View(g, func(m *core.View) {
 			w := m.Work()
 			sum.Steps += w.Steps
 			sum.Peak = max(sum.Peak, w.Peak)

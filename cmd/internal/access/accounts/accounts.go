@@ -35,7 +35,7 @@ type Events interface {
 
 // Options configure New. A Service that changes nothing needs only View.
 type Options struct {
-	View     func(func(*core.Machine)) // reads the system group
+	View     func(func(*core.View)) // reads the system group
 	Submit   func(commands []byte, n int) error
 	ReadOnly func() error // returns an error if the cluster accepts no changes
 	Audit    func(audit.Event)
@@ -109,7 +109,7 @@ func (s *Service) Refresh() {
 	known := s.registry.Version()
 	moved := false
 	var rules map[string]string
-	s.o.View(func(m *core.Machine) {
+	s.o.View(func(m *core.View) {
 		s.permits.Store(!m.TagsReportReaders())
 		moved, rules = s.homes.refresh(m), s.ruleValues(m)
 		if version = m.AccessVersion(); version != known {

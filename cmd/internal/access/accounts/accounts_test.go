@@ -30,7 +30,7 @@ func newSystem(t *testing.T) *system {
 	group.Control(&entry.NodeUp{Node: node, Nonce: 1}, &entry.VhostPut{ID: "id", Name: "v", Groups: 1})
 	s := &system{}
 	s.Service = New(Options{
-		View: func(read func(*core.Machine)) { read(group.Machine) },
+		View: func(read func(*core.View)) { read(&group.Machine.View) },
 		Submit: func(commands []byte, _ int) error {
 			cmd, _, err := entry.Next(commands)
 			if err == nil {

@@ -31,7 +31,7 @@ type formerPassword struct {
 	Successor string `json:"successor"`
 }
 
-func formerPasswords(m *core.Machine) map[string]formerPassword {
+func formerPasswords(m *core.View) map[string]formerPassword {
 	all := map[string]formerPassword{}
 	for _, p := range m.Parameters() {
 		var f formerPassword

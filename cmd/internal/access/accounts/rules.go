@@ -25,7 +25,7 @@ func (s *Service) Connect(rules LoginRules, changed func()) {
 }
 
 // ruleValues returns the global parameters that configure OAuth 2 and LDAP.
-func (s *Service) ruleValues(m *core.Machine) map[string]string {
+func (s *Service) ruleValues(m *core.View) map[string]string {
 	values := map[string]string{}
 	if s.rules != nil {
 		for _, name := range s.rules.Parameters() {

@@ -53,7 +53,7 @@ func (s *Service) MayEnter(user, vhost string) bool { return s.registry.MayEnter
 // Users lists the users with their password hashes, which only administrators may see.
 func (s *Service) Users() []api.User {
 	rows := []api.User{}
-	s.o.View(func(m *core.Machine) {
+	s.o.View(func(m *core.View) {
 		for _, u := range m.Users() {
 			row := api.User{Name: u.Name, PasswordHash: u.Hash, HashingAlgorithm: u.Algorithm, Tags: u.Tags, Limits: map[string]int{}}
 			for name, value := range map[string]int{api.LimitConnections: u.MaxConnections, api.LimitChannels: u.MaxChannels} {
@@ -70,7 +70,7 @@ func (s *Service) Users() []api.User {
 // Permissions lists the permissions of all users.
 func (s *Service) Permissions() []api.Permission {
 	rows := []api.Permission{}
-	s.o.View(func(m *core.Machine) {
+	s.o.View(func(m *core.View) {
 		for _, p := range m.Permissions() {
 			rows = append(rows, api.Permission(p))
 		}
@@ -81,7 +81,7 @@ func (s *Service) Permissions() []api.Permission {
 // TopicPermissions lists topic permissions.
 func (s *Service) TopicPermissions() []api.TopicPermission {
 	rows := []api.TopicPermission{}
-	s.o.View(func(m *core.Machine) {
+	s.o.View(func(m *core.View) {
 		for _, p := range m.TopicPermissions() {
 			rows = append(rows, api.TopicPermission(p))
 		}
@@ -291,7 +291,7 @@ func (s *Service) SetPermission(ctx context.Context, by string, p api.Permission
 // Regrant sets the permissions from a backup in a vhost. It skips the users who were deleted since, even if others have their names.
 func (s *Service) Regrant(ctx context.Context, by, vhost string, grants []api.VhostGrant) error {
 	created := map[string]uint64{}
-	s.o.View(func(m *core.Machine) {
+	s.o.View(func(m *core.View) {
 		for _, u := range m.Users() {
 			created[u.Name] = u.Created
 		}

@@ -19,7 +19,7 @@ type homesAt struct {
 
 // refresh copies the vhosts from the system group, and reports whether they have changed. Calls
 // must not overlap.
-func (h *homes) refresh(m *core.Machine) bool {
+func (h *homes) refresh(m *core.View) bool {
 	version := m.VhostsVersion()
 	if now := h.current.Load(); now != nil && now.version == version {
 		return false

@@ -22,7 +22,7 @@ import (
 func TestALoginIsCheckedAgainstTheNewestState(t *testing.T) {
 	system := coretest.New(t)
 	a := accounts.New(accounts.Options{
-		View: func(look func(*core.Machine)) { look(system.Machine) },
+		View: func(look func(*core.View)) { look(&system.Machine.View) },
 	})
 	a.Refresh()
 	s := New(Options{Accounts: a, Identities: identity.New(identity.Options{})})
@@ -52,7 +52,7 @@ func TestInvalidStoredRulesAdmitNobody(t *testing.T) {
 	system := coretest.NewReleased(t)
 	system.Control(&entry.LevelRaise{Level: entry.Level}, &entry.Parameter{Name: identity.OAuthName, Value: `"a note"`})
 	a := accounts.New(accounts.Options{
-		View: func(look func(*core.Machine)) { look(system.Machine) },
+		View: func(look func(*core.View)) { look(&system.Machine.View) },
 	})
 	identities := identity.New(identity.Options{Host: identity.Host{Logger: slog.New(slog.DiscardHandler)}})
 	a.Connect(identities, func() {})
@@ -65,7 +65,7 @@ func TestInvalidStoredRulesAdmitNobody(t *testing.T) {
 
 func TestATicketDoesNotLogInANewUserOfTheSameName(t *testing.T) {
 	system := coretest.New(t)
-	a := accounts.New(accounts.Options{View: func(look func(*core.Machine)) { look(system.Machine) }})
+	a := accounts.New(accounts.Options{View: func(look func(*core.View)) { look(&system.Machine.View) }})
 	system.Control(&entry.UserPut{Name: "app"})
 	a.Refresh()
 	s := New(Options{
@@ -104,7 +104,7 @@ func (carelessDirectory) Login(_ context.Context, user, password string, _ *iden
 
 func TestAnExternalUserNeedsAPrincipalOfItsOwn(t *testing.T) {
 	system := coretest.New(t)
-	view := func(look func(*core.Machine)) { look(system.Machine) }
+	view := func(look func(*core.View)) { look(&system.Machine.View) }
 	a := accounts.New(accounts.Options{View: view})
 	host := identity.Host{Local: a.Registry().User, Logger: slog.New(slog.DiscardHandler)}
 	s := New(Options{Accounts: a, Identities: identity.New(identity.Options{Host: host, Directory: carelessDirectory{}})})

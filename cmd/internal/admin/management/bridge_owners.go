@@ -35,7 +35,7 @@ func (c *Cluster) ownerExists(owner string) bool {
 	return c.accounts.HasUser(accounts.OwnerName(owner)) || owner == identity.NodeOwner
 }
 
-var ownsParameter = groups.NewQuery("owns-parameter", func(m *core.Machine, user string) bool {
+var ownsParameter = groups.NewQuery("owns-parameter", func(m *core.View, user string) bool {
 	return slices.ContainsFunc(m.AllVhostParameters(), func(p core.VhostParameterInfo) bool { return accounts.OwnerName(p.User) == user })
 })
 

@@ -70,7 +70,7 @@ func (c *Cluster) Cluster() api.Cluster {
 func (c *Cluster) memberAlarms() map[uint64]alarm.Alarms {
 	alarms := map[uint64]alarm.Alarms{}
 	if !c.groups.IsStandby() {
-		c.groups.TryView(groups.System, func(m *core.Machine) {
+		c.groups.TryView(groups.System, func(m *core.View) {
 			for _, x := range m.Nodes() {
 				alarms[x.Node] = alarm.Alarms(x.Alarms)
 			}

@@ -101,7 +101,7 @@ func (h *Health) facts() *health.Facts {
 	}
 	f.Unapplied = slices.Concat(f.Unapplied, h.o.Settings.NotInForce(summaries))
 	for _, g := range h.o.Groups.All() {
-		h.o.Groups.TryView(g, func(m *core.Machine) {
+		h.o.Groups.TryView(g, func(m *core.View) {
 			f.Work[g] = m.Work()
 			f.Loops = append(f.Loops, m.Loops()...)
 			f.Paused = append(f.Paused, m.PausedQueues()...)
@@ -117,7 +117,7 @@ func (h *Health) facts() *health.Facts {
 // shortExpiries returns a group's queues in which a short TTL may have kept a message from a consumer
 // of another fragment. A fragment without a replica on this node counts as having consumers.
 func (h *Health) shortExpiries(group uint64) (list []core.ShortExpiry) {
-	h.o.Groups.TryView(group, func(m *core.Machine) { list = m.ShortExpiries() })
+	h.o.Groups.TryView(group, func(m *core.View) { list = m.ShortExpiries() })
 	return slices.DeleteFunc(list, func(x core.ShortExpiry) bool {
 		return !slices.ContainsFunc(x.Fragments.Groups(), func(other uint64) bool {
 			if other == group {
@@ -125,7 +125,7 @@ func (h *Health) shortExpiries(group uint64) (list []core.ShortExpiry) {
 			}
 			_, local := h.o.Groups.Local(other)
 			consumed := !local
-			h.o.Groups.TryView(other, func(m *core.Machine) {
+			h.o.Groups.TryView(other, func(m *core.View) {
 				q, _ := m.Queue(x.Vhost, x.Queue)
 				consumed = q.Consumers > 0
 			})
@@ -247,7 +247,7 @@ func clientPorts(listeners []api.Listener) (all, public []string) {
 }
 
 func (h *Health) acceptedWarnings() (ids []string) {
-	h.o.Groups.TryView(groups.System, func(m *core.Machine) {
+	h.o.Groups.TryView(groups.System, func(m *core.View) {
 		for _, p := range m.Parameters() {
 			if p.Name == acceptedParameter {
 				_ = json.Unmarshal([]byte(p.Value), &ids) // anything but a list accepts nothing
@@ -273,7 +273,7 @@ func (h *Health) lost() map[string]uint64 {
 	counts := map[string]uint64{}
 	for _, g := range h.o.Groups.Locals() {
 		for _, l := range g.State.Files().Nowhere() {
-			h.o.Groups.TryView(g.ID, func(m *core.Machine) {
+			h.o.Groups.TryView(g.ID, func(m *core.View) {
 				if name := m.StreamName(l.Stream); name != "" {
 					counts[name] += l.To - l.From
 				}

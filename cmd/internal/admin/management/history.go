@@ -84,7 +84,7 @@ var groupHistory = groups.NewServedQuery[struct{}, rates.GroupReading]("group-hi
 func (c *Cluster) readGroupHistory(r *groups.Replica, _ struct{}) (rates.GroupReading, error) {
 	source := rates.CounterSource{Node: c.groups.Self(), Started: c.started.UnixNano()}
 	x := rates.GroupReading{Source: source, ByVhost: map[string]rates.ClusterCounters{}}
-	if !c.groups.TryView(r.ID, func(m *core.Machine) {
+	if !c.groups.TryView(r.ID, func(m *core.View) {
 		for _, v := range m.Vhosts() {
 			x.Ready += v.Ready
 			x.Unacknowledged += v.Unacknowledged

@@ -116,7 +116,7 @@ func (s *holdingReader) full() bool {
 func (s *holdingReader) portion(from core.HoldingPlace) (list []core.Holding, next core.HoldingPlace, err error) {
 	search := s.Search
 	search.From = from
-	err = s.cluster.view(s.replica, func(m *core.Machine) {
+	err = s.cluster.view(s.replica, func(m *core.View) {
 		s.found.Refusal = m.ReportsRefusal(search.Vhost, search.Queue, search.Barred)
 		s.maker = m.Handles(search.Vhost)
 		to, _ := m.Queue(search.Vhost, s.To)

@@ -214,7 +214,7 @@ type ratedExchange struct {
 
 func (c *Cluster) readExchangeRates(r *groups.Replica, vhost string, at *core.Place, limit int) ([]ratedExchange, error) {
 	var part []core.ExchangeInfo
-	err := c.view(r, func(m *core.Machine) { part = m.Exchanges(vhost, at, limit) })
+	err := c.view(r, func(m *core.View) { part = m.Exchanges(vhost, at, limit) })
 	rows := make([]ratedExchange, len(part))
 	now := time.Now()
 	for i, x := range part {

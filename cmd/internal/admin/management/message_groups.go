@@ -58,7 +58,7 @@ func (c *Cluster) MessageGroups(ctx context.Context, user, vhost, queue string) 
 func (c *Cluster) readMessageGroups(r *groups.Replica, x messageGroupsRequest) (found messageGroupsFound, err error) {
 	var queue core.QueueInfo
 	var largest, blocked []core.MessageGroupInfo
-	err = c.view(r, func(m *core.Machine) {
+	err = c.view(r, func(m *core.View) {
 		found.Refusal = m.ReportsRefusal(x.Vhost, x.Queue, x.Barred)
 		queue, _ = m.Queue(x.Vhost, x.Queue)
 		largest, blocked = m.MessageGroups(x.Vhost, x.Queue, messageGroupsListed)

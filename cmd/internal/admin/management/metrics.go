@@ -50,7 +50,7 @@ func (c *Cluster) messages() telemetry.Messages {
 		if s.Remote {
 			continue
 		}
-		read := c.groups.TryView(s.Group, func(m *core.Machine) {
+		read := c.groups.TryView(s.Group, func(m *core.View) {
 			for _, v := range m.Vhosts() {
 				traffic, letters := m.Traffic(v.Name)
 				c.tally.vhost(seen, source{group: s.Group, vhost: v.ID}, s.Leader == c.groups.Self(), c.reportsOn(&s), traffic, letters)
@@ -77,7 +77,7 @@ func (c *Cluster) sessionCounts() telemetry.Sessions {
 	c.tally.Lock()
 	defer c.tally.Unlock()
 	for _, id := range c.groups.All() {
-		c.groups.TryView(id, func(m *core.Machine) { c.tally.group(id, m.SessionCounts()) })
+		c.groups.TryView(id, func(m *core.View) { c.tally.group(id, m.SessionCounts()) })
 	}
 	return c.tally.sessions
 }
@@ -98,7 +98,7 @@ func (c *Cluster) leading() (t telemetry.Totals) {
 		if s.Leader != c.groups.Self() {
 			continue
 		}
-		c.groups.TryView(s.Group, func(m *core.Machine) {
+		c.groups.TryView(s.Group, func(m *core.View) {
 			for _, v := range m.Vhosts() {
 				if v.Fragment == 0 {
 					t.Queues += uint64(v.Queues)
@@ -126,13 +126,13 @@ func (c *Cluster) ownClients() (sum core.Clients) {
 	p := newPace()
 	for _, r := range c.groups.Locals()[1:] {
 		var nodes []core.NodeInfo
-		c.groups.TryView(r.ID, func(m *core.Machine) { nodes = m.Nodes() })
+		c.groups.TryView(r.ID, func(m *core.View) { nodes = m.Nodes() })
 		status := c.groups.Status(r.ID)
 		reports := c.reportsOn(&status)
 		for _, x := range nodes {
 			for at := (core.Place{}); reports(x.Node) && !at.Ended(); {
 				p.pauseIfDue()
-				if !c.groups.TryView(r.ID, func(m *core.Machine) { m.CountClients(x.Node, &sum, &at, rowsAtOnce) }) {
+				if !c.groups.TryView(r.ID, func(m *core.View) { m.CountClients(x.Node, &sum, &at, rowsAtOnce) }) {
 					break
 				}
 			}
@@ -220,7 +220,7 @@ func led[T any](c *Cluster, vhost string, list func(*Cluster, *pace, string) []T
 func (c *Cluster) stuck(vhost string) bool {
 	home, ok := c.accounts.Vhost(vhost)
 	_, local := c.groups.Local(c.groupOf(home.Group))
-	return ok && local && !c.groups.TryView(c.groupOf(home.Group), func(*core.Machine) {})
+	return ok && local && !c.groups.TryView(c.groupOf(home.Group), func(*core.View) {})
 }
 
 // PlacementMetrics returns the metrics about this node's roles in the data groups.

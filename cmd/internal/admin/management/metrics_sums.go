@@ -14,7 +14,7 @@ func (c *Cluster) eachLedQueue(visit func(*core.QueueInfo)) {
 	p := newPace()
 	for _, s := range c.groups.Statuses()[1:] {
 		if s.Leader == c.groups.Self() {
-			eachLocal(c, p, s.Group, (*core.Machine).Queues, visit)
+			eachLocal(c, p, s.Group, (*core.View).Queues, visit)
 		}
 	}
 }
@@ -24,7 +24,7 @@ func (c *Cluster) eachReportedChannel(visit func(*core.ChannelInfo)) {
 	p := newPace()
 	for _, s := range c.groups.Statuses()[1:] {
 		reports := c.reportsOn(&s)
-		eachLocal(c, p, s.Group, (*core.Machine).Channels, func(h *core.ChannelInfo) {
+		eachLocal(c, p, s.Group, (*core.View).Channels, func(h *core.ChannelInfo) {
 			if reports(h.Session.Node) && !isAdminSession(h.Session.Connection) {
 				visit(h)
 			}
@@ -34,13 +34,13 @@ func (c *Cluster) eachReportedChannel(visit func(*core.ChannelInfo)) {
 
 // eachLocal visits the rows of a listing for all vhosts of this node's replica of a group, a
 // portion at a time. It gives up if the replica is stuck.
-func eachLocal[T any](c *Cluster, p *pace, group uint64, list func(*core.Machine, string, *core.Place, int) []T, visit func(*T)) {
+func eachLocal[T any](c *Cluster, p *pace, group uint64, list func(*core.View, string, *core.Place, int) []T, visit func(*T)) {
 	var vhosts []core.VhostInfo
-	c.groups.TryView(group, func(m *core.Machine) { vhosts = m.Vhosts() })
+	c.groups.TryView(group, func(m *core.View) { vhosts = m.Vhosts() })
 	for _, v := range vhosts {
 		for at := (core.Place{}); !at.Ended(); p.pauseIfDue() {
 			var rows []T
-			if !c.groups.TryView(group, func(m *core.Machine) { rows = list(m, v.Name, &at, rowsAtOnce) }) {
+			if !c.groups.TryView(group, func(m *core.View) { rows = list(m, v.Name, &at, rowsAtOnce) }) {
 				return
 			}
 			for i := range rows {
@@ -65,7 +65,7 @@ func (c *Cluster) connectionSums() telemetry.Connection {
 func (c *Cluster) clusterName() string {
 	c.tally.Lock()
 	defer c.tally.Unlock()
-	c.groups.TryView(groups.System, func(m *core.Machine) {
+	c.groups.TryView(groups.System, func(m *core.View) {
 		if json.Unmarshal([]byte(m.Parameter("", "cluster_name")), &c.tally.clusterName) != nil {
 			c.tally.clusterName = ""
 		}

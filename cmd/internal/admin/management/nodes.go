@@ -44,7 +44,7 @@ func (c *Cluster) Nodes(ctx context.Context) []api.Node {
 // reads returns the feature level that each member supports, or 0 if it has not reported one.
 func (c *Cluster) reads(members []api.Member) map[uint64]uint64 {
 	told := map[uint64]uint64{}
-	c.groups.View(groups.System, func(m *core.Machine) {
+	c.groups.View(groups.System, func(m *core.View) {
 		for _, member := range members { // one that has not reported must support the cluster's level
 			told[member.ID] = m.Level()
 		}

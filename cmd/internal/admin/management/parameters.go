@@ -26,7 +26,7 @@ const parameterBytesMax = 64 << 10
 // GlobalParameters lists the parameters that users have set, with their secrets.
 func (c *Cluster) GlobalParameters() []api.GlobalParameter {
 	rows := []api.GlobalParameter{}
-	c.groups.View(groups.System, func(m *core.Machine) {
+	c.groups.View(groups.System, func(m *core.View) {
 		for _, p := range m.Parameters() {
 			if !strings.HasPrefix(p.Name, "\x00") { // hides internal parameters, such as identity.KeysParameter
 				rows = append(rows, api.GlobalParameter{Name: p.Name, Value: json.RawMessage(p.Value)})

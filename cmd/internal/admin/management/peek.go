@@ -148,7 +148,7 @@ func (c *Cluster) peekQueue(r *groups.Replica, x peekRequest) (found peeked, err
 	var stream, offset uint64
 	var total int
 	var handles core.Handles
-	err = c.view(r, func(m *core.Machine) {
+	err = c.view(r, func(m *core.View) {
 		if found.Refusal = m.ReportsRefusal(x.Vhost, x.Queue, x.Barred); found.Refusal != "" {
 			return
 		}

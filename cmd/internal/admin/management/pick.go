@@ -139,7 +139,7 @@ type numberedQueue struct {
 
 func (c *Cluster) readQueueNumbers(r *groups.Replica, x numbersRequest, at *core.Place, limit int) ([]numberedQueue, error) {
 	var part []core.QueueInfo
-	err := c.view(r, func(m *core.Machine) { part = m.Queues(x.Vhost, at, limit) })
+	err := c.view(r, func(m *core.View) { part = m.Queues(x.Vhost, at, limit) })
 	rows := make([]numberedQueue, len(part))
 	now := time.Now().UnixMilli()
 	q := numbered{meter: c.meter, group: r.ID, now: now, base: c.meter.BaseAt(now)}

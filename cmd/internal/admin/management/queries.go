@@ -11,38 +11,38 @@ import (
 
 // Listings of a vhost.
 var (
-	listQueues     = groups.NewListing("queues", (*core.Machine).Queues)
-	listQueueNames = groups.NewListing("queue-names", (*core.Machine).QueueNames)
-	listExchanges  = groups.NewListing("exchanges", (*core.Machine).Exchanges)
-	listBindings   = groups.NewListing("bindings", (*core.Machine).Bindings).PerReplica()
-	listConsumers  = groups.NewListing("consumers", (*core.Machine).Consumers)
-	listChannels   = groups.NewListing("channels", (*core.Machine).Channels)
-	listSessions   = groups.NewListing("sessions", (*core.Machine).Sessions)
-	listBindingsTo = groups.NewListing("bindings-to", func(m *core.Machine, x destination, at *core.Place, limit int) []core.BindingInfo {
+	listQueues     = groups.NewListing("queues", (*core.View).Queues)
+	listQueueNames = groups.NewListing("queue-names", (*core.View).QueueNames)
+	listExchanges  = groups.NewListing("exchanges", (*core.View).Exchanges)
+	listBindings   = groups.NewListing("bindings", (*core.View).Bindings).PerReplica()
+	listConsumers  = groups.NewListing("consumers", (*core.View).Consumers)
+	listChannels   = groups.NewListing("channels", (*core.View).Channels)
+	listSessions   = groups.NewListing("sessions", (*core.View).Sessions)
+	listBindingsTo = groups.NewListing("bindings-to", func(m *core.View, x destination, at *core.Place, limit int) []core.BindingInfo {
 		return m.BindingsTo(x.Vhost, x.Name, x.Queue, at, limit)
 	}).PerReplica()
-	listDeliveries = groups.NewListing("deliveries", func(m *core.Machine, x heldIn, at *core.Place, limit int) []core.DeliveryInfo {
+	listDeliveries = groups.NewListing("deliveries", func(m *core.View, x heldIn, at *core.Place, limit int) []core.DeliveryInfo {
 		return m.Deliveries(x.Vhost, x.Held, at, limit)
 	})
 )
 
 // Lookups in a vhost.
 var (
-	policiesOf  = groups.NewQuery("policies", (*core.Machine).Policies)
-	lastMessage = groups.NewQuery("last-message", (*core.Machine).LastMessage)
-	vhostByName = groups.NewQuery("vhost", func(m *core.Machine, name string) groups.Found[core.VhostInfo] {
+	policiesOf  = groups.NewQuery("policies", (*core.View).Policies)
+	lastMessage = groups.NewQuery("last-message", (*core.View).LastMessage)
+	vhostByName = groups.NewQuery("vhost", func(m *core.View, name string) groups.Found[core.VhostInfo] {
 		return groups.Find(m.Vhost(name))
 	})
-	vhostByID = groups.NewQuery("held-vhost", func(m *core.Machine, id string) groups.Found[core.HeldVhost] {
+	vhostByID = groups.NewQuery("held-vhost", func(m *core.View, id string) groups.Found[core.HeldVhost] {
 		return groups.Find(m.HeldVhost(id))
 	})
-	sessionOf = groups.NewQuery("owned-session", func(m *core.Machine, x sessionName) groups.Found[core.SessionInfo] {
+	sessionOf = groups.NewQuery("owned-session", func(m *core.View, x sessionName) groups.Found[core.SessionInfo] {
 		return groups.Find(m.OwnedSession(x.Vhost, x.User, x.Owner, x.ID))
 	})
-	parameterOf = groups.NewQuery("parameter", func(m *core.Machine, x parameterName) groups.Found[bridge.Bridge] {
+	parameterOf = groups.NewQuery("parameter", func(m *core.View, x parameterName) groups.Found[bridge.Bridge] {
 		return groups.Find(bridge.FindStored(m, x.Vhost, x.Component, x.Name))
 	})
-	parametersOf = groups.NewQuery("parameters", func(m *core.Machine, vhost string) (list []bridge.Bridge) {
+	parametersOf = groups.NewQuery("parameters", func(m *core.View, vhost string) (list []bridge.Bridge) {
 		for _, p := range m.VhostParameters(vhost) {
 			if bridge.Known(p.Component) {
 				list = append(list, bridge.Stored(m, p))
@@ -50,31 +50,31 @@ var (
 		}
 		return list
 	})
-	readyMessages = groups.NewQuery("ready-messages", func(m *core.Machine, x messageRange) []core.MessageInfo {
+	readyMessages = groups.NewQuery("ready-messages", func(m *core.View, x messageRange) []core.MessageInfo {
 		list, _, _ := m.Messages(x.Vhost, x.Queue, x.From, x.Count)
 		return list
 	})
-	waitingLetters = groups.NewQuery("waiting-letters", func(m *core.Machine, x core.HoldingSearch) (found lettersFound) {
+	waitingLetters = groups.NewQuery("waiting-letters", func(m *core.View, x core.HoldingSearch) (found lettersFound) {
 		var ok bool
 		found.List, found.Next, ok = m.Holdings(x, rowsAtOnce)
 		found.More = ok && !found.Next.Ended
 		return found
 	})
-	routeOf = groups.NewQuery("route", func(m *core.Machine, x unrouted) (r route) {
+	routeOf = groups.NewQuery("route", func(m *core.View, x unrouted) (r route) {
 		var err error
 		if r.Way, err = m.Explain(x.Vhost, x.Record); err != nil {
 			r.Error = err.Error()
 		}
 		return r
 	})
-	hasStreams = groups.NewQuery("has-streams", func(m *core.Machine, _ struct{}) (some bool) {
+	hasStreams = groups.NewQuery("has-streams", func(m *core.View, _ struct{}) (some bool) {
 		m.Streams(func(uint64, [][2]uint64) { some = true })
 		return some
 	})
 )
 
 // Only nodes of 0.7.0 ask this query, before they change a vhost of which they have no replica.
-var _ = groups.NewQuery("level", func(m *core.Machine, _ struct{}) uint64 { return m.Level() })
+var _ = groups.NewQuery("level", func(m *core.View, _ struct{}) uint64 { return m.Level() })
 
 type (
 	lettersFound struct {

@@ -42,7 +42,7 @@ type detailedQueue struct {
 
 func (c *Cluster) readQueueDetails(r *groups.Replica, x detailsRequest) ([]detailedQueue, error) {
 	rows := make([]detailedQueue, len(x.Names))
-	if err := c.view(r, func(m *core.Machine) {
+	if err := c.view(r, func(m *core.View) {
 		for i, name := range x.Names {
 			rows[i].QueueInfo, _ = m.Queue(x.Vhost, name)
 		}
@@ -70,7 +70,7 @@ func (c *Cluster) readQueueDetails(r *groups.Replica, x detailsRequest) ([]detai
 // the message is consumed meanwhile.
 func (c *Cluster) readHead(group uint64, q *detailedQueue) {
 	var head []core.MessageInfo
-	c.groups.TryView(group, func(m *core.Machine) { head, _, _ = m.Messages(q.Vhost, q.Name, 0, 1) })
+	c.groups.TryView(group, func(m *core.View) { head, _, _ = m.Messages(q.Vhost, q.Name, 0, 1) })
 	if len(head) == 0 {
 		return
 	}

@@ -124,7 +124,7 @@ func askGroup[A, R any](c *Cluster, v core.RegisteredVhost, q *groups.Query[A, R
 }
 
 // view reads a replica for a query that this node answers.
-func (c *Cluster) view(r *groups.Replica, read func(*core.Machine)) error {
+func (c *Cluster) view(r *groups.Replica, read func(*core.View)) error {
 	if !c.groups.View(r.ID, read) {
 		return groups.ErrNoReplica
 	}

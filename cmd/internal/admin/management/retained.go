@@ -53,7 +53,7 @@ func (c *Cluster) readRetained(r *groups.Replica, x retainedRequest) (found reta
 	p := newPace()
 	for i, bytes := 0, 0; i < retainedPortions; i++ {
 		var portion core.RetainedPortion
-		if err := c.view(r, func(m *core.Machine) { portion, found.OK = m.Retained(x.Search, rowsAtOnce) }); err != nil {
+		if err := c.view(r, func(m *core.View) { portion, found.OK = m.Retained(x.Search, rowsAtOnce) }); err != nil {
 			return found, err
 		}
 		for _, info := range portion.Messages {

@@ -70,7 +70,7 @@ func (c *Cluster) sampleVhost(stamp int64, p *pace, vhost string) {
 	home, ok := c.o.Node.VhostHome(vhost)
 	group := c.groupOf(home.Group)
 	p.pauseIfDue()
-	if !ok || !c.groups.View(group, func(m *core.Machine) {
+	if !ok || !c.groups.View(group, func(m *core.View) {
 		v, _ = m.Vhost(vhost)
 		all = countersOf(m, vhost)
 	}) {
@@ -90,7 +90,7 @@ func (c *Cluster) sampleQueuesOf(stamp int64, p *pace, group uint64, vhost strin
 	var part []core.QueueInfo
 	var counts []rates.Count
 	for at := (core.Place{}); !at.Ended(); c.beforePortion(p) {
-		if !c.groups.View(group, func(m *core.Machine) { part = m.AppendQueues(part[:0], vhost, &at, rowsAtOnce) }) {
+		if !c.groups.View(group, func(m *core.View) { part = m.AppendQueues(part[:0], vhost, &at, rowsAtOnce) }) {
 			return
 		}
 		for i := range part {

@@ -41,7 +41,7 @@ func (c *Cluster) readVhostTotals(r *groups.Replica, x totalsRequest) (rows []to
 		counters core.Counters
 	}
 	var list []counted
-	if !c.groups.TryView(r.ID, func(m *core.Machine) {
+	if !c.groups.TryView(r.ID, func(m *core.View) {
 		for _, v := range m.Vhosts() {
 			if x.IDs[v.ID] {
 				list = append(list, counted{v, countersOf(m, v.Name)})
@@ -83,7 +83,7 @@ func (c *Cluster) readVhostTotals(r *groups.Replica, x totalsRequest) (rows []to
 }
 
 // countersOf adds up a vhost's counters of all nodes.
-func countersOf(m *core.Machine, vhost string) (sum core.Counters) {
+func countersOf(m *core.View, vhost string) (sum core.Counters) {
 	list, _ := m.Counters(vhost)
 	for i := range list {
 		sum.Add(&list[i])

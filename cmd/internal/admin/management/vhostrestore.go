@@ -24,7 +24,7 @@ const restorePartMax = 4 << 20
 // restoringTimeout is how long a group without a quorum can delay the listing of a restored vhost.
 const restoringTimeout = time.Second
 
-var restoreProgress = groups.NewQuery("restore-progress", (*core.Machine).RestoreProgress)
+var restoreProgress = groups.NewQuery("restore-progress", (*core.View).RestoreProgress)
 
 // BeginVhostRestore registers a vhost that refuses clients until its restore from a backup is
 // complete. Unless the restore is in place, it gives the caller all permissions in it.
@@ -76,7 +76,7 @@ func (c *Cluster) BeginVhostRestore(ctx context.Context, by, name string, x api.
 }
 
 func (c *Cluster) registered(id string) (v core.RegisteredVhost) {
-	c.groups.View(groups.System, func(m *core.Machine) { v = m.RegisteredVhostByID(id) })
+	c.groups.View(groups.System, func(m *core.View) { v = m.RegisteredVhostByID(id) })
 	return v
 }
 

@@ -16,7 +16,7 @@ import (
 
 // A vhost keeps its present replication mode when a restored one replaces it.
 
-var waitingOf = groups.NewQuery("waiting", (*core.Machine).Waiting)
+var waitingOf = groups.NewQuery("waiting", (*core.View).Waiting)
 
 // checkModeLasts refuses to replace a vhost whose confirms wait only because of its own policy. Such a policy takes
 // effect when the standby next catches up, so the restored vhost would begin by confirming without the standby.

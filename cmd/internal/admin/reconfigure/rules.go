@@ -28,7 +28,7 @@ const (
 	spreadPause = 10 * time.Millisecond
 )
 
-var groupRules = groups.NewQuery("rules", func(m *core.Machine, _ struct{}) config.GroupRules {
+var groupRules = groups.NewQuery("rules", func(m *core.View, _ struct{}) config.GroupRules {
 	return config.GroupRules{Timeout: m.ConsumerTimeout(), Quotas: m.Quotas(), Quorum: m.QuorumRules(), Clients: m.ClientRules()}
 })
 

@@ -106,7 +106,7 @@ func (s *Service) announceChanges(ctx context.Context, last map[uint64]announced
 	for _, id := range s.o.Groups.Data() {
 		now := announced{hosts: hosts}
 		speaks := s.o.Groups.Leads(id)
-		s.o.Groups.View(id, func(m *core.Machine) {
+		s.o.Groups.View(id, func(m *core.View) {
 			link := m.Link()
 			now.generation = link.Generation.Number
 			speaks = speaks && link.Role != core.RoleStandby // a standby's sessions belong to the primary
@@ -131,7 +131,7 @@ func (s *Service) announceChanges(ctx context.Context, last map[uint64]announced
 // boundVhosts returns the vhosts of a group that have a binding to an exchange on which the broker
 // publishes the nodes' addresses. The first fragment speaks for a fragmented vhost.
 func (s *Service) boundVhosts(group uint64) (names []string) {
-	s.o.Groups.View(group, func(m *core.Machine) {
+	s.o.Groups.View(group, func(m *core.View) {
 		for _, v := range m.Vhosts() {
 			if v.Fragment == 0 && slices.ContainsFunc(hostExchanges, func(exchange string) bool {
 				return m.HasBindings(v.Name, exchange)

@@ -91,7 +91,7 @@ func (s *Service) askAll(ctx context.Context, op Operation, step string, jobsUnt
 
 // registeredNodes returns the nodes that can have clients.
 func (s *Service) registeredNodes() (nodes []uint64, known bool) {
-	known = s.o.Groups.View(groups.System, func(m *core.Machine) {
+	known = s.o.Groups.View(groups.System, func(m *core.View) {
 		for _, n := range m.Nodes() {
 			if n.Up {
 				nodes = append(nodes, n.Node)

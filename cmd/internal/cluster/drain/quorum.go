@@ -63,7 +63,7 @@ func (s *Service) takeNotice(from uint64, q stopNotice) (stopProgress, error) {
 
 // incarnationOf returns the number of a node's last registration in the system group, or 0.
 func (s *Service) incarnationOf(node uint64) (incarnation uint64) {
-	s.o.Groups.View(groups.System, func(m *core.Machine) {
+	s.o.Groups.View(groups.System, func(m *core.View) {
 		for _, n := range m.Nodes() {
 			if n.Node == node {
 				incarnation = n.Incarnation

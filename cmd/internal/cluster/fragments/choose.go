@@ -15,7 +15,7 @@ import (
 // sessions that it places itself.
 const loadLifetime = 500 * time.Millisecond
 
-var useOf = groups.NewQuery("fragment-use", func(m *core.Machine, x groups.Object) core.FragmentUse {
+var useOf = groups.NewQuery("fragment-use", func(m *core.View, x groups.Object) core.FragmentUse {
 	return m.FragmentUse(x.Vhost, x.Name)
 })
 

@@ -36,8 +36,8 @@ type since struct {
 }
 
 var (
-	stateOf   = groups.NewQuery("fragment-state", (*core.Machine).FragmentState)
-	changesOf = groups.NewQuery("fragment-changes", func(m *core.Machine, x since) []byte {
+	stateOf   = groups.NewQuery("fragment-state", (*core.View).FragmentState)
+	changesOf = groups.NewQuery("fragment-changes", func(m *core.View, x since) []byte {
 		return m.TopologyChanges(x.ID, x.Version, batchCommands, batchBytes)
 	})
 )

@@ -64,9 +64,9 @@ func (m *machine) request(cmd entry.Command) core.Effect {
 func (m *machine) state() entry.Topology { return m.Machine.FragmentState(vhostID).Topology }
 
 func (m *machine) topology() *topology {
-	t := settingsOf(m.Machine, vhost)
-	t.Queues, t.Exchanges, t.Bindings = coretest.Queues(m.Machine, vhost),
-		coretest.Exchanges(m.Machine, vhost), coretest.Bindings(m.Machine, vhost)
+	t := settingsOf(&m.Machine.View, vhost)
+	t.Queues, t.Exchanges, t.Bindings = coretest.Queues(&m.Machine.View, vhost),
+		coretest.Exchanges(&m.Machine.View, vhost), coretest.Bindings(&m.Machine.View, vhost)
 	return &t
 }
 

@@ -27,8 +27,8 @@ type portion struct {
 
 type named struct{ Name, ID string }
 
-func listing(name string, read func(m *core.Machine, vhost string, at *core.Place, limit int) topology) groups.Listing[named, portion] {
-	return groups.NewListing("fragment-"+name, func(m *core.Machine, v named, at *core.Place, limit int) []portion {
+func listing(name string, read func(m *core.View, vhost string, at *core.Place, limit int) topology) groups.Listing[named, portion] {
+	return groups.NewListing("fragment-"+name, func(m *core.View, v named, at *core.Place, limit int) []portion {
 		x := portion{m.FragmentState(v.ID), read(m, v.Name, at, limit)}
 		if held, _ := m.HeldVhost(v.ID); held.Name != v.Name { // the listing is another vhost's, or empty
 			x.State.Held = false
@@ -38,22 +38,22 @@ func listing(name string, read func(m *core.Machine, vhost string, at *core.Plac
 }
 
 var listings = []groups.Listing[named, portion]{
-	listing("queues", func(m *core.Machine, vhost string, at *core.Place, limit int) topology {
+	listing("queues", func(m *core.View, vhost string, at *core.Place, limit int) topology {
 		return topology{Queues: m.Queues(vhost, at, limit)}
 	}),
-	listing("exchanges", func(m *core.Machine, vhost string, at *core.Place, limit int) (t topology) {
+	listing("exchanges", func(m *core.View, vhost string, at *core.Place, limit int) (t topology) {
 		if *at == (core.Place{}) {
 			t = settingsOf(m, vhost)
 		}
 		t.Exchanges = m.Exchanges(vhost, at, limit)
 		return t
 	}),
-	listing("bindings", func(m *core.Machine, vhost string, at *core.Place, limit int) topology {
+	listing("bindings", func(m *core.View, vhost string, at *core.Place, limit int) topology {
 		return topology{Bindings: m.Bindings(vhost, at, limit)}
 	}).PerReplica(),
 }
 
-func settingsOf(m *core.Machine, vhost string) topology {
+func settingsOf(m *core.View, vhost string) topology {
 	v, _ := m.Vhost(vhost)
 	return topology{Policies: m.Policies(vhost), Limits: []entry.VhostLimit{{MaxQueues: v.MaxQueues, Connections: v.MaxConnections}}}
 }

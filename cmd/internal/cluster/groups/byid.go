@@ -18,28 +18,28 @@ import (
 
 // View calls read with a group's state if this node has a replica, and reports whether it has. The
 // group applies no entries meanwhile. A Query works without a replica.
-func (s *Set) View(id uint64, read func(*core.Machine)) bool {
+func (s *Set) View(id uint64, read func(*core.View)) bool {
 	r := s.Replica(id)
 	return r != nil && r.view(true, read) == nil
 }
 
 // Parameter returns the JSON value of a global parameter, or "" if it is not set.
 func (s *Set) Parameter(name string) (value string) {
-	s.View(System, func(m *core.Machine) { value = m.Parameter("", name) })
+	s.View(System, func(m *core.View) { value = m.Parameter("", name) })
 	return value
 }
 
 // TryView reads a local replica's state like View, but returns false instead of waiting while the
 // group is stuck applying an entry. It is for monitoring.
-func (s *Set) TryView(id uint64, read func(*core.Machine)) bool {
+func (s *Set) TryView(id uint64, read func(*core.View)) bool {
 	r := s.Replica(id)
 	return r != nil && r.view(false, read) == nil
 }
 
 // view checks for the replica under the machine's lock, so read never sees a discarded one.
-func (r *Replica) view(wait bool, read func(*core.Machine)) error {
+func (r *Replica) view(wait bool, read func(*core.View)) error {
 	err := ErrNoReplica
-	locked := func(m *core.Machine) {
+	locked := func(m *core.View) {
 		if r.Local() {
 			read(m)
 			err = nil

@@ -171,7 +171,7 @@ func parseParts(b []byte) (parts []message.Part) {
 	return parts
 }
 
-var storedQuery = NewQuery("stored", func(m *core.Machine, x session.Stored) bool { return x.In(m) })
+var storedQuery = NewQuery("stored", func(m *core.View, x session.Stored) bool { return x.In(m) })
 
 // Has implements session.Contents. If no replica responds, the object counts as missing, so the
 // client is refused as if it were creating it.
@@ -181,4 +181,4 @@ func (r *Replica) Has(x session.Stored) bool {
 }
 
 // View calls read with this group's state if this node has a replica, and reports whether it has.
-func (r *Replica) View(read func(*core.Machine)) { r.set.View(r.ID, read) }
+func (r *Replica) View(read func(*core.View)) { r.set.View(r.ID, read) }

@@ -13,7 +13,7 @@ func RuleParameter(id uint64) string { return "\x00group/" + strconv.FormatUint(
 
 // Recorded returns the number of data groups according to the system group's state m, for a cluster
 // that is known to have at least the given number.
-func Recorded(m *core.Machine, known int) int {
+func Recorded(m *core.View, known int) int {
 	for m.Parameter("", RuleParameter(uint64(known+1))) != "" {
 		known++
 	}
@@ -24,6 +24,6 @@ func Recorded(m *core.Machine, known int) int {
 // this node has yet to open.
 func (s *Set) Count() int {
 	n := len(s.Data())
-	s.View(System, func(m *core.Machine) { n = Recorded(m, n) })
+	s.View(System, func(m *core.View) { n = Recorded(m, n) })
 	return n
 }

@@ -7,7 +7,7 @@ import "github.com/understudy-mq/understudy/core"
 // stuck it returns only the opened groups, and false.
 func (s *Set) Listed() (ids []uint64, current bool) {
 	count := len(s.Data())
-	current = s.TryView(System, func(m *core.Machine) { count = Recorded(m, count) })
+	current = s.TryView(System, func(m *core.View) { count = Recorded(m, count) })
 	return s.upTo(count), current
 }
 
@@ -25,6 +25,6 @@ func (s *Set) upTo(count int) []uint64 {
 
 // WasAdded reports whether a group was added to the running cluster.
 func (s *Set) WasAdded(id uint64) (added bool) {
-	s.View(System, func(m *core.Machine) { added = m.Parameter("", RuleParameter(id)) != "" })
+	s.View(System, func(m *core.View) { added = m.Parameter("", RuleParameter(id)) != "" })
 	return added
 }

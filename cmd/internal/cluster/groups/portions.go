@@ -8,9 +8,9 @@ const Portion = 1024
 
 // ViewPortions calls read repeatedly, until read has advanced the cursor to the end. The group
 // applies entries between the calls. Errors: ErrNoReplica.
-func (r *Replica) ViewPortions(read func(m *core.Machine, at *core.Place)) error {
+func (r *Replica) ViewPortions(read func(m *core.View, at *core.Place)) error {
 	for at := (core.Place{}); !at.Ended(); {
-		if err := r.view(true, func(m *core.Machine) { read(m, &at) }); err != nil {
+		if err := r.view(true, func(m *core.View) { read(m, &at) }); err != nil {
 			return err
 		}
 	}

@@ -10,7 +10,7 @@ import (
 // previewTimeout is how long a client's step waits for a quorum before it goes through the log.
 const previewTimeout = time.Second
 
-var previewQuery = NewQuery("preview", (*core.Machine).Preview)
+var previewQuery = NewQuery("preview", (*core.View).Preview)
 
 // Preview implements session.Submitter. A node with a replica looks there first, so that a step
 // which needs the log anyway does not wait for a quorum twice.

@@ -21,7 +21,7 @@ var ErrUnavailable = errors.New("unavailable")
 // Never run a query from an apply goroutine or inside a callback of View.
 type Query[A, R any] struct {
 	untyped *untypedQuery
-	read    func(*core.Machine, A) R // nil if Serve supplies the function
+	read    func(*core.View, A) R // nil if Serve supplies the function
 }
 
 // queries has every Query by name. It is complete before main starts.
@@ -29,7 +29,7 @@ var queries = map[string]*untypedQuery{}
 
 // NewQuery declares a query that reads the state machine. Assign it to a package-level variable.
 // The group applies nothing while read runs, so read must be short.
-func NewQuery[A, R any](name string, read func(*core.Machine, A) R) *Query[A, R] {
+func NewQuery[A, R any](name string, read func(*core.View, A) R) *Query[A, R] {
 	q := &Query[A, R]{read: read}
 	q.untyped = declareQuery(name, reflect.TypeFor[A](), reflect.TypeFor[R](), func(r *Replica, args any) (any, error) {
 		result, err := q.run(r, *args.(*A), false)
@@ -94,7 +94,7 @@ var (
 // run answers from this node's replica. Unless wait is set, it fails while the group is stuck.
 func (q *Query[A, R]) run(r *Replica, args A, wait bool) (result R, err error) {
 	if q.read != nil {
-		err = r.view(wait, func(m *core.Machine) { result = q.read(m, args) })
+		err = r.view(wait, func(m *core.View) { result = q.read(m, args) })
 		return result, err
 	}
 	answer, ok := r.set.served.Load(q.untyped.name)
@@ -102,7 +102,7 @@ func (q *Query[A, R]) run(r *Replica, args A, wait bool) (result R, err error) {
 		return result, errStarting
 	}
 	if !wait {
-		if err := r.view(false, func(*core.Machine) {}); err != nil {
+		if err := r.view(false, func(*core.View) {}); err != nil {
 			return result, err
 		}
 	}
@@ -156,8 +156,8 @@ type portion[T any] struct {
 
 // NewListing declares a query whose rows are read a few at a time. Its function reads up to limit
 // rows, and advances the cursor at.
-func NewListing[A, T any](name string, read func(m *core.Machine, args A, at *core.Place, limit int) []T) Listing[A, T] {
-	return Listing[A, T]{query: NewQuery(name, func(m *core.Machine, x portionRequest[A]) portion[T] {
+func NewListing[A, T any](name string, read func(m *core.View, args A, at *core.Place, limit int) []T) Listing[A, T] {
+	return Listing[A, T]{query: NewQuery(name, func(m *core.View, x portionRequest[A]) portion[T] {
 		rows := read(m, x.Args, &x.At, x.Limit)
 		return portion[T]{rows, x.At}
 	})}

@@ -14,7 +14,7 @@ const heldParameter = "\x00restored"
 // may still run: the copy would take that cluster's messages from other brokers, send them old ones, and prune its backups.
 func (s *Set) Held() bool {
 	held := true // while the mark cannot be read
-	s.View(System, func(m *core.Machine) { held = m.Parameter("", heldParameter) != "" })
+	s.View(System, func(m *core.View) { held = m.Parameter("", heldParameter) != "" })
 	return held
 }
 

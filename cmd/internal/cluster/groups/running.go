@@ -17,7 +17,7 @@ func (s *Set) Running() []uint64 {
 		return slices.Concat(status.Voters, status.Learners)
 	}
 	ids := []uint64{s.Self()}
-	s.View(System, func(m *core.Machine) {
+	s.View(System, func(m *core.View) {
 		for _, x := range m.Nodes() {
 			if x.Up && x.Node != s.Self() {
 				ids = append(ids, x.Node)

@@ -260,7 +260,7 @@ func (s *Set) Members() []uint64 {
 
 // Addresses returns the client addresses and feature levels that the nodes have recorded.
 func (s *Set) Addresses() (list []core.NodeAddress) {
-	s.View(System, func(m *core.Machine) { list = m.Addresses() })
+	s.View(System, func(m *core.View) { list = m.Addresses() })
 	return list
 }
 
@@ -281,7 +281,7 @@ func (s *Set) Fenced() bool {
 
 // ClusterID returns the cluster's id as the system group has it, or "" before it has one.
 func (s *Set) ClusterID() (id string) {
-	s.View(System, func(m *core.Machine) { id = m.ClusterID() })
+	s.View(System, func(m *core.View) { id = m.ClusterID() })
 	return id
 }
 

@@ -35,7 +35,7 @@ func (s *Set) Summarize(id uint64) (encoded []byte, changed bool) {
 		return nil, false
 	}
 	var now summary
-	r.State.View(func(m *core.Machine) { now = summary{m.Level(), m.Link()} })
+	r.State.View(func(m *core.View) { now = summary{m.Level(), m.Link()} })
 	last := r.sent.Load()
 	if last != nil && last.summary == now {
 		return last.bytes, false

@@ -171,7 +171,7 @@ func (s *Service) due(level uint64) bool {
 
 // rise returns the scheduled rise of the feature level.
 func (s *Service) rise() (r core.Rise) {
-	s.groups.View(groups.System, func(m *core.Machine) {
+	s.groups.View(groups.System, func(m *core.View) {
 		r = m.Rise()
 		if r.From != 0 { // FinishUpgrade schedules no time
 			r.From = max(r.From, postponed(m))

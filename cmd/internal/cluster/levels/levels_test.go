@@ -120,7 +120,7 @@ func TestADataGroupWatchesForStalls(t *testing.T) {
 		start(t, c)
 		report(c, 1, next)
 		c.Await("the group watches for stalls", func(n *groupstest.Node) (watches bool) {
-			n.View(groupstest.Data, func(m *core.Machine) { watches = m.WatchesStalls() })
+			n.View(groupstest.Data, func(m *core.View) { watches = m.WatchesStalls() })
 			return watches
 		})
 	})

@@ -17,7 +17,7 @@ import (
 const postponedParameter = "\x00upgrade/postponed"
 
 // postponed returns the time before which the feature level does not rise by itself, in Unix ms, or 0.
-func postponed(m *core.Machine) (until int64) {
+func postponed(m *core.View) (until int64) {
 	var level uint64
 	if _, err := fmt.Sscan(m.Parameter("", postponedParameter), &level, &until); err != nil || level <= m.Level() {
 		return 0
@@ -26,7 +26,7 @@ func postponed(m *core.Machine) (until int64) {
 }
 
 func (s *Service) postponed() (until int64) {
-	s.groups.View(groups.System, func(m *core.Machine) { until = postponed(m) })
+	s.groups.View(groups.System, func(m *core.View) { until = postponed(m) })
 	return until
 }
 

@@ -22,7 +22,7 @@ const (
 	spreadPause   = 50 * time.Millisecond
 )
 
-var storedMode = groups.NewQuery("link.mode", func(m *core.Machine, _ struct{}) []byte { return []byte(m.ReplicationMode()) })
+var storedMode = groups.NewQuery("link.mode", func(m *core.View, _ struct{}) []byte { return []byte(m.ReplicationMode()) })
 
 // Parse returns the field table for a value of api.ModeParameter, or why the value is invalid.
 func Parse(value []byte) (string, error) {
@@ -56,7 +56,7 @@ type Default struct {
 
 // wanted returns the command that gives a group the cluster's mode, or nil if this node has no such state.
 func wanted(set *groups.Set) (cmd *entry.ReplicationMode) {
-	set.View(groups.System, func(m *core.Machine) {
+	set.View(groups.System, func(m *core.View) {
 		cmd = &entry.ReplicationMode{AsOf: m.Stamp()}
 		if value := m.Parameter("", api.ModeParameter); value != "" {
 			cmd.Definition, _ = Parse([]byte(value)) // an older release has stored any value under this name

@@ -19,7 +19,7 @@ const listTimeout = 2 * time.Second
 // strength orders the values of api.VhostMode.InForce. A fragmented vhost has that of its weakest fragment.
 var strength = []string{core.ConfirmAsync.String(), api.Unknown, core.ConfirmBounded.String(), core.ConfirmSync.String()}
 
-var vhostModes = groups.NewQuery("link.vhost-modes", func(m *core.Machine, names []string) map[string]api.VhostMode {
+var vhostModes = groups.NewQuery("link.vhost-modes", func(m *core.View, names []string) map[string]api.VhostMode {
 	l := m.Link()
 	guarded := l.Guard.On() || (l.Role == core.RoleStandby && l.SourceGuard.On())
 	list := m.Confirms()
@@ -61,7 +61,7 @@ func describe(c core.Confirm, l *core.Link) api.VhostMode {
 // List returns the replication mode of every vhost, in the order of their names.
 func List(ctx context.Context, set *groups.Set) []api.VhostMode {
 	var vhosts []core.RegisteredVhost
-	set.View(groups.System, func(m *core.Machine) { vhosts = m.RegisteredVhosts() })
+	set.View(groups.System, func(m *core.View) { vhosts = m.RegisteredVhosts() })
 	vhosts = slices.DeleteFunc(vhosts, func(v core.RegisteredVhost) bool { return v.Buried })
 	names := make([]string, len(vhosts))
 	for i, v := range vhosts {
@@ -91,7 +91,7 @@ func List(ctx context.Context, set *groups.Set) []api.VhostMode {
 func Overlooked(ctx context.Context, set *groups.Set) (names []string, asked bool) {
 	var filter *namefilter.Filter
 	for _, id := range set.Data() {
-		set.TryView(id, func(m *core.Machine) {
+		set.TryView(id, func(m *core.View) {
 			policy, pattern := m.ModePolicy("/")
 			if policy != "" && m.ReplicationMode() == "" && slices.ContainsFunc(m.Confirms(), isDefaultVhost) {
 				filter, _ = namefilter.New(pattern) // the policy has compiled it too

@@ -50,10 +50,10 @@ type (
 )
 
 var (
-	lineageOf = groups.NewQuery("lineage", func(m *core.Machine, x streamName) groups.Found[core.Lineage] {
+	lineageOf = groups.NewQuery("lineage", func(m *core.View, x streamName) groups.Found[core.Lineage] {
 		return groups.Find(m.Lineage(x.Vhost, x.Stream))
 	})
-	firstBindingsTo = groups.NewQuery("first-bindings-to", func(m *core.Machine, x groups.Object) []core.BindingInfo {
+	firstBindingsTo = groups.NewQuery("first-bindings-to", func(m *core.View, x groups.Object) []core.BindingInfo {
 		return m.BindingsTo(x.Vhost, x.Name, true, &core.Place{}, 100)
 	})
 )

@@ -14,13 +14,13 @@ import (
 // names are the arguments of a query: a vhost, then names within it.
 type names [4]string
 
-var sessionPolicyQuery = groups.NewQuery("session-policy", func(m *core.Machine, x names) core.SessionPolicy {
+var sessionPolicyQuery = groups.NewQuery("session-policy", func(m *core.View, x names) core.SessionPolicy {
 	return m.SessionPolicy(x[0], x[1], x[2])
 })
 
-var presenceQuery = groups.NewQuery("presence", func(m *core.Machine, x names) core.Presence { return m.Presence(x[0], x[1]) })
+var presenceQuery = groups.NewQuery("presence", func(m *core.View, x names) core.Presence { return m.Presence(x[0], x[1]) })
 
-var namesakesQuery = groups.NewQuery("namesakes", func(m *core.Machine, x names) []core.Namesake {
+var namesakesQuery = groups.NewQuery("namesakes", func(m *core.View, x names) []core.Namesake {
 	return m.Namesakes(x[0], x[1], x[2], x[3])
 })
 

@@ -8,8 +8,8 @@ import (
 )
 
 var (
-	traitsQuery          = groups.NewQuery("vhost-traits", (*core.Machine).Traits)
-	reportConsumersQuery = groups.NewQuery("report-listeners", (*core.Machine).Listeners)
+	traitsQuery          = groups.NewQuery("vhost-traits", (*core.View).Traits)
+	reportConsumersQuery = groups.NewQuery("report-listeners", (*core.View).Listeners)
 )
 
 // Traits asks a group which rarely used features, such as the firehose, a vhost has.

@@ -47,7 +47,7 @@ func (s *Service) TraceTask() task.Task {
 func (s *Service) readTracePolicies(context.Context) error {
 	p := &tracePolicies{}
 	for _, r := range s.groups.Locals()[1:] {
-		r.View(func(m *core.Machine) { p.vhosts = append(p.vhosts, m.TracePolicies()...) })
+		r.View(func(m *core.View) { p.vhosts = append(p.vhosts, m.TracePolicies()...) })
 	}
 	if len(p.vhosts) == 0 {
 		p = nil
@@ -65,7 +65,7 @@ func (p *tracePolicies) sampling(ours core.Sampling, vhost string, replica *grou
 	if cached, known := p.known.Load(to); known {
 		return cached.(core.Sampling)
 	}
-	replica.View(func(m *core.Machine) {
+	replica.View(func(m *core.View) {
 		if s, ok := m.TracePolicy(to[0], to[1], to[2]); ok {
 			ours = s
 		}
@@ -90,7 +90,7 @@ type tracePolicy struct {
 	Set, Exists bool
 }
 
-func readTracePolicy(m *core.Machine, to names) (p tracePolicy) {
+func readTracePolicy(m *core.View, to names) (p tracePolicy) {
 	p.Sampling, p.Set = m.TracePolicy(to[0], to[1], to[2])
 	if to[1] != "" {
 		_, p.Exists = m.ExchangeType(to[0], to[1])

@@ -30,7 +30,7 @@ type usageRequest struct {
 type usage struct{ Connections, Channels int }
 
 func readUsage(r *groups.Replica, x usageRequest) (sum usage, err error) {
-	err = r.ViewPortions(func(m *core.Machine, at *core.Place) {
+	err = r.ViewPortions(func(m *core.View, at *core.Place) {
 		sessions, channels := m.HeldByOwner(x.User, x.Owner, x.Except, at, sessionsAtOnce)
 		sum.Connections += sessions
 		sum.Channels += channels

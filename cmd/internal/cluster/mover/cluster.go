@@ -185,7 +185,7 @@ func (s *Service) ownReport(peer.None) report {
 	r := report{Clients: s.clients.Open(), Bytes: map[uint64]uint64{}}
 	for _, replica := range s.set.Locals()[1:] {
 		if s.set.Leads(replica.ID) {
-			s.set.TryView(replica.ID, func(m *core.Machine) {
+			s.set.TryView(replica.ID, func(m *core.View) {
 				_, bytes := m.Live(0, math.MaxUint64)
 				r.Bytes[replica.ID] = uint64(max(bytes, 0))
 			})

@@ -110,7 +110,7 @@ func (v *view) rule(group uint64) placement.Rule { return v.rules.Named(v.ruleNa
 // read returns the placement state as this node has applied it, or the last one while the system
 // group is stuck.
 func (s *Service) read() *view {
-	s.set.TryView(groups.System, func(m *core.Machine) {
+	s.set.TryView(groups.System, func(m *core.View) {
 		old := s.view.Load()
 		stored, revision := m.Register(register)
 		if revision == old.revision && m.Fingerprint() == old.fingerprint && m.ClusterID() == old.cluster {

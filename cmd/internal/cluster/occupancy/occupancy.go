@@ -89,15 +89,15 @@ func (s *Service) occupant(vhost, queue string) sighting {
 type holder struct{ Session, Node uint64 }
 
 var (
-	occupantOf = groups.NewQuery("occupant", func(m *core.Machine, x groups.Object) (h holder) {
+	occupantOf = groups.NewQuery("occupant", func(m *core.View, x groups.Object) (h holder) {
 		h.Session, h.Node = m.Occupant(x.Vhost, x.Name)
 		return h
 	})
-	isExact = groups.NewQuery("is-exact-session", func(m *core.Machine, id uint64) bool {
+	isExact = groups.NewQuery("is-exact-session", func(m *core.View, id uint64) bool {
 		x, _ := m.SessionByID(id)
 		return strings.HasPrefix(x.Key, entry.ExactPrefix)
 	})
-	soleClientOf = groups.NewQuery("sole-client", func(m *core.Machine, x groups.Object) (h holder) {
+	soleClientOf = groups.NewQuery("sole-client", func(m *core.View, x groups.Object) (h holder) {
 		h.Session, h.Node = m.SoleClient(x.Vhost, x.Name)
 		return h
 	})

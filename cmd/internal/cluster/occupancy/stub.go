@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/ticket"
 )
 
-var stubOf = groups.NewQuery("session-stub", func(m *core.Machine, t ticket.Ticket) string {
+var stubOf = groups.NewQuery("session-stub", func(m *core.View, t ticket.Ticket) string {
 	x := entry.AttachLeased{Name: t.Name}
 	x.Attach = entry.Attach{Vhost: t.Vhost, User: t.User, Key: entry.ExactPrefix + t.Session}
 	x.Owner = t.Owner

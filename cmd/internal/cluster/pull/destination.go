@@ -125,7 +125,7 @@ func (d *destination) demands(queues []string) (list []core.Demand) {
 	for first := true; first || (consumed && len(queues) > 0); first = false {
 		page := queues[:min(len(queues), stocksPerPage)]
 		queues = queues[len(page):]
-		d.groups.View(d.group, func(m *core.Machine) { list, consumed = m.AppendDemands(list, d.VhostKey, page) })
+		d.groups.View(d.group, func(m *core.View) { list, consumed = m.AppendDemands(list, d.VhostKey, page) })
 	}
 	if was := d.consumed.Swap(consumed); consumed && !was {
 		for _, o := range d.origins {

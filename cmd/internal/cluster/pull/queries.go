@@ -51,11 +51,11 @@ type demandRequest struct {
 }
 
 var (
-	supplyQuery = groups.NewQuery("pull-supply", func(m *core.Machine, x supplyRequest) core.Supply {
+	supplyQuery = groups.NewQuery("pull-supply", func(m *core.View, x supplyRequest) core.Supply {
 		return m.Supply(x.Vhost, x.Queue, x.From, stocksPerPage)
 	})
-	receiptQuery = groups.NewQuery("pull-receipt", func(m *core.Machine, x peerRequest) core.Receipt { return m.Receipt(x.Vhost, x.Peer) })
-	demandQuery  = groups.NewQuery("pull-demand", func(m *core.Machine, x demandRequest) core.Demand {
+	receiptQuery = groups.NewQuery("pull-receipt", func(m *core.View, x peerRequest) core.Receipt { return m.Receipt(x.Vhost, x.Peer) })
+	demandQuery  = groups.NewQuery("pull-demand", func(m *core.View, x demandRequest) core.Demand {
 		if x.Drain.Drain {
 			return m.DrainDemand(x.Vhost, x.Drain)
 		}
@@ -72,12 +72,12 @@ var (
 )
 
 func (s *Service) serveReceipt(r *groups.Replica, x peerRequest) (receipt core.Receipt, err error) {
-	r.View(func(m *core.Machine) { receipt = m.Receipt(x.Vhost, x.Peer) })
+	r.View(func(m *core.View) { receipt = m.Receipt(x.Vhost, x.Peer) })
 	return receipt, s.awaitStandby(r, x.Vhost.Name)
 }
 
 func (s *Service) serveBatch(r *groups.Replica, x batchRequest) (b batch, err error) {
-	r.View(func(m *core.Machine) { b.Messages, b.Offered = m.InTransit(x.Vhost, x.To, x.Offers) })
+	r.View(func(m *core.View) { b.Messages, b.Offered = m.InTransit(x.Vhost, x.To, x.Offers) })
 	if len(b.Messages) > 0 {
 		err = s.awaitStandby(r, x.Vhost.Name)
 	}

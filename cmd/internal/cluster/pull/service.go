@@ -76,7 +76,7 @@ func (s *Service) ledFragments() (led map[core.Fragment][]uint64, held bool) {
 	led = map[core.Fragment][]uint64{}
 	for _, id := range s.groups.Data() {
 		var list []core.Fragment
-		s.groups.TryView(id, func(m *core.Machine) { list = m.Fragments() })
+		s.groups.TryView(id, func(m *core.View) { list = m.Fragments() })
 		if held = held || len(list) > 0; len(list) == 0 || !s.groups.Leads(id) || !s.available(id) {
 			continue
 		}

@@ -28,9 +28,9 @@ type contentsRequest struct {
 }
 
 var (
-	copiesQuery   = groups.NewQuery("relocate-copies", (*core.Machine).Copies)
-	excerptQuery  = groups.NewQuery("relocate-excerpt", (*core.Machine).Excerpt)
-	unstagedQuery = groups.NewQuery("relocate-unstaged", func(m *core.Machine, x contentsRequest) []message.Part {
+	copiesQuery   = groups.NewQuery("relocate-copies", (*core.View).Copies)
+	excerptQuery  = groups.NewQuery("relocate-excerpt", (*core.View).Excerpt)
+	unstagedQuery = groups.NewQuery("relocate-unstaged", func(m *core.View, x contentsRequest) []message.Part {
 		return m.Unstaged(x.Copy, x.Contents)
 	})
 )

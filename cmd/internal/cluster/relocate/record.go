@@ -85,7 +85,7 @@ func (v *vhost) target() entry.CopyKey { return entry.CopyKey{ID: v.ID, Copy: v.
 
 // read returns a vhost as this node has applied it. Its ID is "" if the registry does not know it.
 func (s *Service) read(id string) (v core.RegisteredVhost) {
-	s.set.View(groups.System, func(m *core.Machine) { v = m.RegisteredVhostByID(id) })
+	s.set.View(groups.System, func(m *core.View) { v = m.RegisteredVhostByID(id) })
 	return v
 }
 

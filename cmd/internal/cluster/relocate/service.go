@@ -85,7 +85,7 @@ type movedVhosts struct {
 	running []string // the ids of those whose moves have not ended
 }
 
-func (x *movedVhosts) refresh(m *core.Machine) {
+func (x *movedVhosts) refresh(m *core.View) {
 	if x.version == m.VhostsVersion() {
 		return
 	}

@@ -99,26 +99,23 @@ func TestTheSweepCorrectsEachKindOfLeftover(t *testing.T) {
 func TestTheSweepsDiscardNamesTheReplacingCopy(t *testing.T) {
 	groupstest.Run(t, 1, func(t *testing.T, c *groupstest.Cluster) {
 		n := c.Nodes[0]
+		var steps []entry.CopyStep
+		n.Applying = func(command []byte) {
+			if cmd, _, _ := entry.Next(command); cmd.Kind() == entry.KindCopyStep {
+				steps = append(steps, *cmd.(*entry.CopyStep))
+			}
+		}
 		c.Start()
 		s := New(Options{Groups: n.Set, Logger: n.Log})
 		home, _ := groupstest.Home(groupstest.Vhost)
-		var steps []entry.CopyStep
-		n.View(groupstest.Data, func(m *core.Machine) {
-			m.SkipCommands(func(_ core.CommandID, rest []byte) bool {
-				if cmd, _, _ := entry.Next(rest); cmd.Kind() == entry.KindCopyStep {
-					steps = append(steps, *cmd.(*entry.CopyStep))
-				}
-				return false
-			})
-		})
 		corrects := func(number uint64, from, to entry.CopyPhase, move uint64) {
 			t.Helper()
 			key := entry.CopyKey{ID: home.ID, Copy: number}
 			c.Apply(groupstest.Data, &entry.CopyStep{CopyKey: key, Move: 7, Phase: from, Name: groupstest.Vhost})
-			n.View(groupstest.Data, func(*core.Machine) { steps = nil }) // the machine's lock guards steps
+			n.View(groupstest.Data, func(*core.View) { steps = nil }) // the machine's lock guards steps
 			err := s.tidy(t.Context(), home.ID, n.Data())
 			groupstest.Settle()
-			n.View(groupstest.Data, func(*core.Machine) {
+			n.View(groupstest.Data, func(*core.View) {
 				want := entry.CopyStep{CopyKey: key, Move: move, Phase: to}
 				if err != errLeftover || len(steps) != 1 || steps[0] != want {
 					t.Errorf("the sweep returns %v, and proposes %+v, want %+v", err, steps, want)

@@ -24,7 +24,7 @@ type loss struct {
 // removeLost removes and lists the messages whose contents are unreadable.
 func (g *replica) removeLost(ctx context.Context) error {
 	var vhosts []core.VhostInfo
-	g.state.View(func(m *core.Machine) { vhosts = m.Vhosts() })
+	g.state.View(func(m *core.View) { vhosts = m.Vhosts() })
 	for _, v := range vhosts {
 		if err := g.removeLostOf(ctx, v.Name); err != nil {
 			return err
@@ -64,7 +64,7 @@ func (g *replica) attach(vhost string) (session entry.Ref, err error) {
 		return session, nil
 	}
 	var nodes []core.NodeInfo
-	g.state.View(func(m *core.Machine) { nodes = m.Nodes() })
+	g.state.View(func(m *core.View) { nodes = m.Nodes() })
 	for _, n := range nodes {
 		if err == nil {
 			err = g.submit(0, &entry.NodeDown{Node: n.Node, Incarnation: n.Incarnation})
@@ -108,7 +108,7 @@ func (g *replica) remove(session entry.Ref, removal entry.Addressed) (removed bo
 type search struct {
 	*replica
 	ctx    context.Context
-	m      *core.Machine
+	m      *core.View
 	vhost  string
 	seen   map[Message]bool
 	losses []loss
@@ -116,7 +116,7 @@ type search struct {
 
 func (g *replica) findLost(ctx context.Context, vhost string) ([]loss, error) {
 	s := search{replica: g, ctx: ctx, vhost: vhost, seen: map[Message]bool{}}
-	g.state.View(func(m *core.Machine) { s.m = m }) // only this goroutine changes the state
+	g.state.View(func(m *core.View) { s.m = m }) // only this goroutine changes the state
 	var queues, exchanges core.Place
 	for !queues.Ended() {
 		for _, name := range s.m.QueueNames(vhost, &queues, pageItems) {

@@ -41,6 +41,6 @@ func (g *replica) searchAside() error {
 func (g *replica) giveUpGaps() {
 	g.state.GiveUpOwed()
 	for _, l := range slices.Backward(g.state.Files().Missing()) {
-		g.state.View(func(m *core.Machine) { g.Streams = append(g.Streams, Gap{m.StreamName(l.Stream), l.From, l.To - 1}) })
+		g.state.View(func(m *core.View) { g.Streams = append(g.Streams, Gap{m.StreamName(l.Stream), l.From, l.To - 1}) })
 	}
 }

@@ -183,7 +183,7 @@ func (m *member) evacuate() {
 }
 
 func (m *member) queued() (list []core.MessageInfo) {
-	m.Groups().View(1, func(state *core.Machine) { list, _, _ = state.Messages("/", "quorum", 0, math.MaxInt32) })
+	m.Groups().View(1, func(state *core.View) { list, _, _ = state.Messages("/", "quorum", 0, math.MaxInt32) })
 	return list
 }
 

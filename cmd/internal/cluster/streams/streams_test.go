@@ -18,7 +18,7 @@ func fill(c *groupstest.Cluster, bodies ...string) (stream uint64) {
 	arguments := groupstest.Table("x-queue-type", "stream")
 	client.Apply(&entry.QueueDeclare{Ref: groupstest.Channel, Name: "s", Durable: true, Arguments: arguments})
 	client.Send("s", bodies...)
-	c.Nodes[0].View(groupstest.Data, func(m *core.Machine) {
+	c.Nodes[0].View(groupstest.Data, func(m *core.View) {
 		m.Streams(func(id uint64, _ [][2]uint64) { stream = id })
 	})
 	return stream

@@ -20,7 +20,7 @@ const (
 )
 
 // LetterReader reads the messages of dead letters from the log, which a state machine cannot do.
-// See core.Machine.Unread.
+// See core.View.Unread.
 type LetterReader struct {
 	groups  *groups.Set
 	log     *slog.Logger
@@ -63,7 +63,7 @@ func (l *LetterReader) Task() task.Task {
 
 func (l *LetterReader) read(group uint64, told map[uint64]core.Unread) {
 	var list []core.Unread
-	l.groups.TryView(group, func(m *core.Machine) { list = m.Unread(lettersMax) })
+	l.groups.TryView(group, func(m *core.View) { list = m.Unread(lettersMax) })
 	if len(list) == 0 || list[0] == told[group] || l.groups.IsStandby() || !l.groups.Leads(group) {
 		return
 	}
@@ -93,7 +93,7 @@ func (l *LetterReader) read(group uint64, told map[uint64]core.Unread) {
 func (l *LetterReader) logOverruns(seen map[uint64]core.Work) {
 	for _, g := range l.groups.All() {
 		var now core.Work
-		l.groups.View(g, func(m *core.Machine) { now = m.Work() }) // a new replica counts from 0
+		l.groups.View(g, func(m *core.View) { now = m.Work() }) // a new replica counts from 0
 		warn := func(text string, now, before core.Overrun) {
 			if now.Count > before.Count {
 				l.log.Warn(text, "group", g, "count", now.Count-before.Count, "reason", now.Text)

@@ -34,14 +34,14 @@ type retainedBatch struct {
 }
 
 // RetainedTopicsTask reads the topics of the retained messages that an earlier feature level stored
-// under their routing keys, in the groups that this node leads. See core.Machine.KeyedRetained.
+// under their routing keys, in the groups that this node leads. See core.View.KeyedRetained.
 func RetainedTopicsTask(set *groups.Set, log *slog.Logger) task.Task {
 	proposed := map[uint64]retainedBatch{}
 	step := func(context.Context) (next error) {
 		for _, id := range set.Data() {
 			var list []core.KeyedRetained
 			if set.Leads(id) && set.ReadOnly() == nil {
-				set.TryView(id, func(m *core.Machine) { list = m.KeyedRetained(retainedMax) })
+				set.TryView(id, func(m *core.View) { list = m.KeyedRetained(retainedMax) })
 			}
 			if len(list) == 0 {
 				continue

@@ -85,14 +85,14 @@ func hasClients(r *groups.Replica, node uint64) (found bool) {
 		return false
 	}
 	var vhosts []core.VhostInfo
-	r.View(func(m *core.Machine) {
+	r.View(func(m *core.View) {
 		if _, nonce, _ := m.Incarnation(node); nonce != 0 && m.WatchesStalls() {
 			vhosts = m.Vhosts()
 		}
 	})
 	there := func(s core.SessionInfo) bool { return s.Attached && s.Node == node }
 	for i := 0; i < len(vhosts) && !found; i++ {
-		_ = r.ViewPortions(func(m *core.Machine, at *core.Place) { // the next step tries again
+		_ = r.ViewPortions(func(m *core.View, at *core.Place) { // the next step tries again
 			found = slices.ContainsFunc(m.Sessions(vhosts[i].Name, at, groups.Portion), there) || found
 		})
 	}

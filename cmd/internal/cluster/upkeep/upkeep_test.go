@@ -28,7 +28,7 @@ func TestADeadLetterIsRoutedOnceItsMessageIsRead(t *testing.T) {
 		client.Send("q", "first")
 		client.Send("q", "second") // a later entry, so that the first message must be read from the log
 		unread := func(n *groupstest.Node) (list []core.Unread) {
-			n.View(groupstest.Data, func(m *core.Machine) { list = m.Unread(lettersMax) })
+			n.View(groupstest.Data, func(m *core.View) { list = m.Unread(lettersMax) })
 			return list
 		}
 		c.Await("the dead letter waits for its message", func(n *groupstest.Node) bool { return len(unread(n)) == 1 })

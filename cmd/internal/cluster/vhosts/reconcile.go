@@ -51,7 +51,7 @@ func (r *reconciler) step(ctx context.Context) error {
 	}
 	held := HeldByGroup(r.groups)
 	var known []core.RegisteredVhost
-	r.groups.View(groups.System, func(m *core.Machine) { known = m.RegisteredVhosts() })
+	r.groups.View(groups.System, func(m *core.View) { known = m.RegisteredVhosts() })
 	plan := Plan(groups.System, known, held)
 	commands := map[uint64][]byte{}
 	r.seen = make(map[string]bool, len(plan))

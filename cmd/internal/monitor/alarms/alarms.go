@@ -131,7 +131,7 @@ func (s *Service) Evaluate() {
 			"memory_limit", s.limits().MemoryBytes(r), "disk_free", r.DiskFree, "disk_free_limit", s.limits().DiskBytes(r))
 	}
 	var nodes []core.NodeInfo
-	s.groups.View(groups.System, func(m *core.Machine) { nodes = m.Nodes() })
+	s.groups.View(groups.System, func(m *core.View) { nodes = m.Nodes() })
 	s.proposeAlarms(own, nodes)
 	reason, byVhost := s.blocked(own, nodes)
 	if len(byVhost) != s.blockedVhosts {
@@ -167,7 +167,7 @@ func (s *Service) blocked(own alarm.Alarms, nodes []core.NodeInfo) (all string, 
 		return all, nil
 	}
 	byVhost = map[string]string{}
-	s.groups.View(groups.System, func(m *core.Machine) {
+	s.groups.View(groups.System, func(m *core.View) {
 		for _, v := range m.RegisteredVhosts() {
 			for _, group := range v.Groups() {
 				if reason := byGroup[group]; reason != "" && !v.Buried {
@@ -201,7 +201,7 @@ func (s *Service) proposeAlarms(own alarm.Alarms, nodes []core.NodeInfo) {
 // BlockedIn returns why this node's publishers to a group are blocked, or "".
 func (s *Service) BlockedIn(group uint64) string {
 	var nodes []core.NodeInfo
-	s.groups.View(groups.System, func(m *core.Machine) { nodes = m.Nodes() })
+	s.groups.View(groups.System, func(m *core.View) { nodes = m.Nodes() })
 	return blockReason(s.groups.Self(), s.Own(), s.groups.Status(group).Voters, nodes)
 }
 

@@ -61,7 +61,7 @@ func TestAlarmsReachTheOtherNodesAndBlockThemWithoutAHealthyMajority(t *testing.
 			s.Edit(func(l *alarm.Limits) { l.MemoryFixed = bytes })
 			time.Sleep(2 * alarmAgain)
 			for i, n := range c.Nodes {
-				n.Set.View(groupstest.Data, func(m *core.Machine) {
+				n.Set.View(groupstest.Data, func(m *core.View) {
 					if got := m.Nodes()[i].Alarms; got != uint8(all[i].Own()) {
 						t.Errorf("the data group has the alarms %b of node %d, want %b", got, i+1, all[i].Own())
 					}

@@ -29,7 +29,7 @@ func (s *Service) tellDataGroups(own alarm.Alarms, nodes []core.NodeInfo) {
 
 func (s *Service) tellGroup(id uint64, short map[uint64]alarm.Alarms) {
 	var recorded []core.NodeInfo
-	s.groups.TryView(id, func(m *core.Machine) { recorded = m.Nodes() })
+	s.groups.TryView(id, func(m *core.View) { recorded = m.Nodes() })
 	var commands []byte
 	for _, n := range recorded {
 		want := uint8(short[n.Node])

@@ -133,10 +133,10 @@ func (m *Monitor) files() (parts []api.ResourcePart) {
 func (c *counts) addQueues(set *groups.Set, group uint64) {
 	var vhosts []core.VhostInfo
 	var queues []core.QueueInfo
-	set.TryView(group, func(m *core.Machine) { vhosts = m.Vhosts() })
+	set.TryView(group, func(m *core.View) { vhosts = m.Vhosts() })
 	for _, v := range vhosts {
 		for at := (core.Place{}); !at.Ended(); {
-			if !set.TryView(group, func(m *core.Machine) { queues = m.AppendQueues(queues[:0], v.Name, &at, groups.Portion/4) }) {
+			if !set.TryView(group, func(m *core.View) { queues = m.AppendQueues(queues[:0], v.Name, &at, groups.Portion/4) }) {
 				return
 			}
 			for i := range queues {

@@ -76,7 +76,7 @@ func (h *Hub) feeds() []*feed { return []*feed{&h.events, &h.log, &h.traces} }
 func (h *Hub) WantsEvents() bool { return h != nil && h.events.bound.Load() > 0 }
 
 // ReadBindings notes whether a group's event exchange and log exchange have bindings.
-func (h *Hub) ReadBindings(m *core.Machine) {
+func (h *Hub) ReadBindings(m *core.View) {
 	h.SetBindings(m.Group(), m.HasBindings(h.o.EventVhost, core.ExchangeEvent), m.HasBindings(LogVhost, core.ExchangeLog))
 }
 

@@ -210,7 +210,7 @@ func (r *replica) replay(p *pass, stamp int64, before uint64) error {
 	case err == nil:
 		r.stamp = max(p.m.Stamp(), 1)
 	case errors.Is(err, errFinished) && p.Skipped:
-		r.o.Groups.View(r.live.ID, func(live *core.Machine) { r.stamp = max(live.Stamp(), 1) })
+		r.o.Groups.View(r.live.ID, func(live *core.View) { r.stamp = max(live.Stamp(), 1) })
 	}
 	if err == nil && p.m.Fingerprint() != r.fingerprint {
 		p.gap("the replay has not led to the node's present state, so the result may be wrong: search a time after the last upgrade or repair")

@@ -116,7 +116,7 @@ func (s *Service) inTurn(ctx context.Context, r Request, run func(x *search, now
 	defer leave()
 	var vhost core.RegisteredVhost
 	var exists bool
-	s.o.Groups.View(groups.System, func(m *core.Machine) { vhost, exists = m.RegisteredVhost(r.Vhost) })
+	s.o.Groups.View(groups.System, func(m *core.View) { vhost, exists = m.RegisteredVhost(r.Vhost) })
 	if !exists {
 		return api.NotFound{Err: fmt.Errorf("no vhost '%s': search a backup for a deleted vhost", r.Vhost)}
 	}

@@ -51,7 +51,7 @@ func (f *Finder) Known() map[bridge.Bridge]bool {
 			continue
 		}
 		var list []bridge.Bridge
-		read[group] = f.groups.View(group, func(m *core.Machine) {
+		read[group] = f.groups.View(group, func(m *core.View) {
 			for _, p := range m.AllVhostParameters() {
 				list = append(list, bridge.Stored(m, p))
 			}
@@ -112,7 +112,7 @@ func (f *Finder) federated(group uint64, vhost string) ([]bridge.Federated, bool
 	}
 	list := []bridge.Federated{}
 	policies := map[string]bridge.Federated{}
-	ok := f.groups.View(group, func(m *core.Machine) {
+	ok := f.groups.View(group, func(m *core.View) {
 		for _, p := range m.Policies(vhost) {
 			if keys := bridge.FederationKeys(p); len(keys) > 0 {
 				policies[p.Name] = bridge.Federated{Keys: keys, Author: bridge.PolicyAuthor(m, p)}
@@ -127,7 +127,7 @@ func (f *Finder) federated(group uint64, vhost string) ([]bridge.Federated, bool
 		}
 	}
 	for at := (core.Place{}); ok && len(policies) > 0 && !at.Ended(); {
-		ok = f.groups.View(group, func(m *core.Machine) {
+		ok = f.groups.View(group, func(m *core.View) {
 			for _, x := range m.Exchanges(vhost, &at, rowsAtOnce) {
 				if !x.Internal {
 					add(x.Name, x.Policy, false)
@@ -136,7 +136,7 @@ func (f *Finder) federated(group uint64, vhost string) ([]bridge.Federated, bool
 		})
 	}
 	for at := (core.Place{}); ok && len(policies) > 0 && !at.Ended(); {
-		ok = f.groups.View(group, func(m *core.Machine) {
+		ok = f.groups.View(group, func(m *core.View) {
 			for _, q := range m.Queues(vhost, &at, rowsAtOnce/4) {
 				if !q.Exclusive {
 					add(q.Name, q.Policy, true)

@@ -14,7 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-var exchangeOf = groups.NewQuery("exchange", func(m *core.Machine, x groups.Object) core.ExchangeInfo {
+var exchangeOf = groups.NewQuery("exchange", func(m *core.View, x groups.Object) core.ExchangeInfo {
 	found, _ := m.Exchange(x.Vhost, x.Name)
 	return found
 })
@@ -61,13 +61,13 @@ func Look(v lookups.Vhosts, all *fragments.Service) bridge.Look {
 }
 
 func readBindingsBy(r *groups.Replica, exchange groups.Object) ([]core.BindingInfo, error) {
-	return lookups.ReadBindings(r, func(m *core.Machine, at *core.Place) []core.BindingInfo {
+	return lookups.ReadBindings(r, func(m *core.View, at *core.Place) []core.BindingInfo {
 		return m.BindingsOf(exchange.Vhost, exchange.Name, at, groups.Portion)
 	})
 }
 
 func readDemand(r *groups.Replica, queue groups.Object) (d bridge.Demand, err error) {
-	err = r.ViewPortions(func(m *core.Machine, at *core.Place) {
+	err = r.ViewPortions(func(m *core.View, at *core.Place) {
 		info, _ := m.Queue(queue.Vhost, queue.Name)
 		consumers, waiting := m.CountDemand(queue.Vhost, queue.Name, at, groups.Portion)
 		d.Ready = info.Ready

@@ -28,10 +28,10 @@ const (
 
 // eachVhost calls visit for each vhost of the standby's test copy. The vhost's group applies no
 // entries meanwhile.
-func (r *rehearsal) eachVhost(visit func(*core.Machine, core.VhostInfo)) {
+func (r *rehearsal) eachVhost(visit func(*core.View, core.VhostInfo)) {
 	set := r.node.Groups()
 	for _, id := range set.Data() {
-		set.View(id, func(m *core.Machine) {
+		set.View(id, func(m *core.View) {
 			for _, v := range m.Vhosts() {
 				visit(m, v)
 			}
@@ -42,7 +42,7 @@ func (r *rehearsal) eachVhost(visit func(*core.Machine, core.VhostInfo)) {
 func (r *rehearsal) count() {
 	r.outcome.Vhosts = []api.DrillVhost{}
 	places := map[string]int{} // the fragments of a vhost share a row
-	r.eachVhost(func(_ *core.Machine, v core.VhostInfo) {
+	r.eachVhost(func(_ *core.View, v core.VhostInfo) {
 		if _, listed := places[v.ID]; !listed {
 			places[v.ID] = len(r.outcome.Vhosts)
 			r.outcome.Vhosts = append(r.outcome.Vhosts, api.DrillVhost{Name: v.Name, Queues: v.Queues})
@@ -59,7 +59,7 @@ func (r *rehearsal) count() {
 // attaches directly to the broker, without a login.
 func (r *rehearsal) resume(ctx context.Context) (string, error) {
 	var best core.SessionInfo
-	r.eachVhost(func(m *core.Machine, v core.VhostInfo) {
+	r.eachVhost(func(m *core.View, v core.VhostInfo) {
 		for at := (core.Place{}); v.Named > 0 && !at.Ended(); {
 			for _, s := range m.Sessions(v.Name, &at, listedAtOnce) {
 				if s.Key != "" && s.ExpiresAt > best.ExpiresAt && resumable(s) {
@@ -127,7 +127,7 @@ func (r *rehearsal) exchange(ctx context.Context) (string, error) {
 	}
 	var vhosts, full []string
 	fragmented := map[string]bool{}
-	r.eachVhost(func(_ *core.Machine, v core.VhostInfo) {
+	r.eachVhost(func(_ *core.View, v core.VhostInfo) {
 		if fragmented[v.Name] = v.Fragments != ""; v.Fragment > 0 {
 			return
 		}

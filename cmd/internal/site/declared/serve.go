@@ -154,7 +154,7 @@ func (s *Service) awaitedFormer(site config.Site) string {
 // mayBlock reports whether a group may have a vhost whose confirms wait for a standby without a limit.
 func (s *Service) mayBlock(group uint64) bool {
 	blocks := true // unless this node has a replica
-	s.o.Groups.View(group, func(m *core.Machine) {
+	s.o.Groups.View(group, func(m *core.View) {
 		blocks = slices.ContainsFunc(m.Confirms(), core.Confirm.Blocks)
 	})
 	return blocks && s.o.Groups.Link(group).Confirms != entry.GateOff

@@ -103,7 +103,7 @@ func (x *Jobs) Note(b *wire.Beat) {
 
 // stored returns the jobs of all deployments, and the id of this one. It does not wait for a group that is stuck.
 func (x *Jobs) stored() (jobs []job, deployment string) {
-	x.groups.TryView(groups.System, func(m *core.Machine) {
+	x.groups.TryView(groups.System, func(m *core.View) {
 		deployment = m.Deployment()
 		for _, p := range m.Parameters() {
 			if j := (job{}); strings.HasPrefix(p.Name, jobPrefix) && json.Unmarshal([]byte(p.Value), &j) == nil {

@@ -141,7 +141,7 @@ func (s *Service) turnAway(w http.ResponseWriter, r *http.Request) {
 // read returns the cluster's replicated pairing state as this node has applied it.
 func (s *Service) read() (r register) {
 	var value string
-	s.set.View(groups.System, func(m *core.Machine) { value, r.revision = m.Register(registerName) })
+	s.set.View(groups.System, func(m *core.View) { value, r.revision = m.Register(registerName) })
 	if r.revision > 0 {
 		_ = json.Unmarshal([]byte(value), &r) // the method change writes only valid JSON
 	}

@@ -53,7 +53,7 @@ type progress struct {
 // revision. State is api.RejoinNone if no rejoin was requested.
 func (s *Service) load() (p progress, revision uint64, ok bool) {
 	var value string
-	ok = s.groups.TryView(groups.System, func(m *core.Machine) { value, revision = m.Register(register) })
+	ok = s.groups.TryView(groups.System, func(m *core.View) { value, revision = m.Register(register) })
 	own := s.groups.Link(groups.System)
 	none := progress{Former: own.Source, State: api.RejoinNone}
 	if own.Revived() {
@@ -80,7 +80,7 @@ func (s *Service) swap(ctx context.Context, name string, content any, revision u
 		Cluster: s.o.Dir.Identity().ClusterID, Name: name, Revision: revision + 1, Value: value,
 	}, func() bool {
 		var now uint64
-		s.groups.View(groups.System, func(m *core.Machine) { stored, now = m.Register(name) })
+		s.groups.View(groups.System, func(m *core.View) { stored, now = m.Register(name) })
 		return now > revision
 	})
 	return stored == string(value)

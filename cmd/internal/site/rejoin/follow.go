@@ -67,7 +67,7 @@ func beforeCuts(positions, cuts map[uint64]uint64) bool {
 // is still a member, because the site would then split into two standbys.
 func (s *Service) mayFound() (revision uint64, may bool) {
 	var value string
-	read := s.groups.TryView(groups.System, func(m *core.Machine) { value, revision = m.Register(founderRegister) })
+	read := s.groups.TryView(groups.System, func(m *core.View) { value, revision = m.Register(founderRegister) })
 	var stored plan
 	_ = json.Unmarshal([]byte(value), &stored) // the register may be empty
 	vacant := !slices.Contains(s.groups.Members(), stored.First)

@@ -35,7 +35,7 @@ const (
 // still become voters, unless an operator has removed them.
 func (s *Service) missingMembers() (ids []uint64) {
 	var started []core.NodeAddress
-	s.groups.TryView(groups.System, func(m *core.Machine) { started = m.Addresses() })
+	s.groups.TryView(groups.System, func(m *core.View) { started = m.Addresses() })
 	statuses := s.groups.Statuses()
 	for _, id := range slices.Sorted(maps.Keys(s.joined.Plan.Members)) {
 		hasRun := slices.ContainsFunc(started, func(a core.NodeAddress) bool { return a.Node == id })

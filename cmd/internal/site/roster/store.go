@@ -62,7 +62,7 @@ func (s *Store) Await() *View {
 	return s.Last()
 }
 
-func (s *Store) load(m *core.Machine) {
+func (s *Store) load(m *core.View) {
 	now := stored{m.Parameter("", core.ParameterSites), m.Parameter("", api.ModeParameter), m.Deployment()}
 	if now == s.Last().stored {
 		return

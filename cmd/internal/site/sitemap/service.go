@@ -93,7 +93,7 @@ func (s *Service) Deployment() string {
 	if s.deployment.Load() == nil {
 		view = s.o.Groups.View
 	}
-	view(groups.System, func(m *core.Machine) { s.deployment.Store(m.Deployment()) })
+	view(groups.System, func(m *core.View) { s.deployment.Store(m.Deployment()) })
 	id, _ := s.deployment.Load().(string)
 	return id
 }

@@ -71,7 +71,7 @@ func readContents(r *groups.Replica, names []core.ContentName) (data []byte) {
 		locations[name] = 0
 		lowest, highest = min(lowest, name.Number), max(highest, name.Number)
 	}
-	r.View(func(m *core.Machine) {
+	r.View(func(m *core.View) {
 		m.NamedContents(func(name core.ContentName, loc message.Loc) {
 			if name.Number < lowest || name.Number > highest { // the group waits, and this is much faster than the map
 				return
@@ -111,7 +111,7 @@ func namesOf(ctx context.Context, set *groups.Set, group uint64, contents []mess
 			names[i] = name
 		}
 	}
-	for !set.TryView(group, func(m *core.Machine) { m.NamedContents(note) }) && task.Sleep(ctx, viewPause) {
+	for !set.TryView(group, func(m *core.View) { m.NamedContents(note) }) && task.Sleep(ctx, viewPause) {
 	}
 	if end := slices.Index(names, core.ContentName{}); end >= 0 {
 		return names[:end]

@@ -58,7 +58,7 @@ func (s *Site) SlowPublishers(before map[string]string) (now map[string]string) 
 		if l := s.groups.Link(g); !l.Fence.Fenced { // does not block on a stuck group
 			continue
 		}
-		s.groups.View(g, func(m *core.Machine) {
+		s.groups.View(g, func(m *core.View) {
 			if l := m.Link(); l.Fence.Fenced {
 				for _, v := range m.Vhosts() {
 					now[v.Name] = HandingOver

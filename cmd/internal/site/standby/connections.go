@@ -28,10 +28,10 @@ var connectionCounts = groups.NewServedQuery[countRequest, api.PlanConnections](
 // countConnections counts the client connections that have a session in a group.
 func countConnections(r *groups.Replica, q countRequest) (counts api.PlanConnections, err error) {
 	var vhosts []core.VhostInfo
-	r.View(func(m *core.Machine) { vhosts = m.Vhosts() })
+	r.View(func(m *core.View) { vhosts = m.Vhosts() })
 	noticing := map[string]bool{} // a connection of AMQP 1.0 can have several sessions
 	for _, v := range vhosts {
-		err := r.ViewPortions(func(m *core.Machine, at *core.Place) {
+		err := r.ViewPortions(func(m *core.View, at *core.Place) {
 			for _, x := range m.Sessions(v.Name, at, groups.Portion) {
 				switch {
 				case !x.Attached || !isClient(x.Connection):

@@ -99,7 +99,7 @@ func (s *Site) addPrimary(l *health.Link) {
 
 func (s *Site) policies() (list []health.Policy) {
 	for _, g := range s.groups.Data() {
-		s.groups.TryView(g, func(m *core.Machine) {
+		s.groups.TryView(g, func(m *core.View) {
 			gate := m.Link()
 			if gate.Confirms == entry.GateOff {
 				gate.ConfirmsFor = ""

@@ -149,7 +149,7 @@ func (s *Site) report(live map[uint64]int) {
 	} else if s.failover.Automatic() {
 		p.Kind, p.NothingCanMissing = "automatic", s.failover.Lossless()
 	}
-	s.groups.View(groups.System, func(m *core.Machine) {
+	s.groups.View(groups.System, func(m *core.View) {
 		for _, v := range m.RegisteredVhosts() {
 			if v.Fragments != "" && !v.Buried && !p.NothingCanMissing {
 				p.FragmentedVhosts = append(p.FragmentedVhosts, v.Name)

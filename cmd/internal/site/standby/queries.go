@@ -12,14 +12,14 @@ import (
 // queryTimeout is how long a report waits for the groups on other nodes.
 const queryTimeout = 500 * time.Millisecond
 
-var attachedSessions = groups.NewQuery("link.attached-sessions", func(m *core.Machine, _ struct{}) (n int) {
+var attachedSessions = groups.NewQuery("link.attached-sessions", func(m *core.View, _ struct{}) (n int) {
 	for _, v := range m.Vhosts() {
 		n += v.Sessions - v.Detached
 	}
 	return n
 })
 
-var hasPublish = groups.NewQuery("link.has-publish", func(m *core.Machine, p api.LostPublish) string {
+var hasPublish = groups.NewQuery("link.has-publish", func(m *core.View, p api.LostPublish) string {
 	has, known := m.HasPublish(
 		&core.SessionInfo{ID: p.Session, Vhost: p.Vhost, User: p.User, Owner: p.Owner, Key: p.Key},
 		&entry.Publish{DedupID: p.DedupID, Publisher: p.Publisher, Sequence: p.Sequence})

@@ -429,7 +429,7 @@ func (r *rewind) fits(g *store.Group, c wire.Cut) error {
 	_, hash := g.RollingHash()
 	if r.o.Replayed != "" { // the rolling hash also covers the index in the primary's log
 		var at entry.Position
-		g.View(func(m *core.Machine) { at = m.Link().Position })
+		g.View(func(m *core.View) { at = m.Link().Position })
 		term, hash = at.Term, at.Hash
 	}
 	switch {

@@ -107,7 +107,7 @@ func New(set *groups.Set) *Book {
 
 // Pass returns the secret that a sidecar's report must have, or "" until the cluster has one. All sites share it.
 func (b *Book) Pass() string {
-	b.groups.TryView(groups.System, func(m *core.Machine) { b.pass.Store(m.Parameter("", passParameter)) })
+	b.groups.TryView(groups.System, func(m *core.View) { b.pass.Store(m.Parameter("", passParameter)) })
 	pass, _ := b.pass.Load().(string)
 	return pass
 }
@@ -140,7 +140,7 @@ func (b *Book) stored() string { return b.groups.Parameter(summaryParameter) }
 // group is stuck.
 func (b *Book) Counts(standby string) (counts api.PlanConnections, ok bool) {
 	var all summary
-	ok = b.groups.TryView(groups.System, func(m *core.Machine) {
+	ok = b.groups.TryView(groups.System, func(m *core.View) {
 		_ = json.Unmarshal([]byte(m.Parameter("", summaryParameter)), &all) // the parameter may be missing
 	})
 	return all[standby], ok

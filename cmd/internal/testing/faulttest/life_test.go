@@ -241,7 +241,7 @@ func (l *life) drained() error {
 // deleteQueues deletes all queues of a vhost.
 func (n *node) deleteQueues(ctx context.Context, vhost string) error {
 	var queues []core.QueueInfo
-	n.states[vhosts[vhost]].View(func(m *core.Machine) { queues = coretest.Queues(m, vhost) })
+	n.states[vhosts[vhost]].View(func(m *core.View) { queues = coretest.Queues(m, vhost) })
 	c := newClient(ctx, n, "the last client", vhost)
 	if err := c.attach(); err != nil {
 		return err
@@ -258,7 +258,7 @@ func (n *node) deleteQueues(ctx context.Context, vhost string) error {
 // live counts the references to content in the node's log.
 func (n *node) live() (sum int) {
 	for _, state := range n.states {
-		state.View(func(m *core.Machine) {
+		state.View(func(m *core.View) {
 			references, _ := m.Live(0, 1<<40)
 			sum += references
 		})

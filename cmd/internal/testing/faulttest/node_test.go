@@ -130,7 +130,7 @@ func (n *node) awaitRegistered(ids ...uint64) error {
 }
 
 func (n *node) hasVhost(name string) (has bool) {
-	n.states[vhosts[name]].View(func(m *core.Machine) {
+	n.states[vhosts[name]].View(func(m *core.View) {
 		for _, v := range m.Vhosts() {
 			has = has || v.Name == name
 		}

@@ -64,12 +64,12 @@ func (n *node) inventory(ctx context.Context, vhost string) (contents, error) {
 	found := contents{}
 	var queues []core.QueueInfo
 	if err := waitFor("deliveries of before the crash return to their queues", func() bool {
-		group.View(func(m *core.Machine) { queues = coretest.Queues(m, vhost) })
+		group.View(func(m *core.View) { queues = coretest.Queues(m, vhost) })
 		return !slices.ContainsFunc(queues, func(q core.QueueInfo) bool { return q.Unacknowledged > 0 })
 	}); err != nil {
 		return nil, err
 	}
-	group.View(func(m *core.Machine) {
+	group.View(func(m *core.View) {
 		for _, x := range coretest.Exchanges(m, vhost) {
 			if x.Name != "" && !strings.HasPrefix(x.Name, "amq.") {
 				found[x.Name] = nil
@@ -107,7 +107,7 @@ func (c *client) readAll(q core.QueueInfo) ([]uint64, error) {
 func (n *node) checkFingerprint() error {
 	for id, g := range n.states {
 		var err error
-		g.View(func(m *core.Machine) {
+		g.View(func(m *core.View) {
 			if kept, scratch := m.Fingerprint(), m.Recompute(); kept != scratch {
 				err = fmt.Errorf("node %d, group %d: fingerprint %x, from scratch %x", n.id, id, kept, scratch)
 			}

@@ -34,7 +34,7 @@ func (s *site) compare(name string, seed uint64, got, want []string) {
 func (s *site) sessions() (count int) {
 	home, _ := s.n.VhostHome("/")
 	replica, _ := s.n.Groups().Local(home.Group)
-	replica.State.View(func(m *core.Machine) {
+	replica.State.View(func(m *core.View) {
 		for _, x := range coretest.Sessions(m, "/") {
 			if time.Until(time.UnixMilli(x.ExpiresAt)) < 10*time.Minute {
 				count++

@@ -1,17 +1,9 @@
 package simulation
 
 import (
-	_ "unsafe" // for go:linkname
-
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 )
-
-// auditMachine checks the invariants of a state machine. The linker supplies it, so that core need
-// neither export it nor be compiled a second time with a build tag.
-//
-//go:linkname auditMachine github.com/understudy-mq/understudy/core.auditMachine
-func auditMachine(m *core.Machine) error
 
 // auditor checks the replicas of one run of a node. It finds mistakes that all replicas share, which
 // a comparison of their fingerprints cannot.
@@ -42,9 +34,9 @@ func (a *auditor) auditPromoted() {
 func (a *auditor) audit(group uint64, when string) {
 	var err error
 	standby := a.groups.Status(group).Standby
-	a.groups.View(group, func(m *core.Machine) {
+	a.groups.View(group, func(m *core.View) {
 		if !standby || m.Link().Role != core.RolePrimary { // an initial snapshot has no fence until it is attached
-			err = auditMachine(m)
+			err = m.Audit()
 		}
 	})
 	if err != nil {

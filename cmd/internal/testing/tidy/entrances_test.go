@@ -120,7 +120,7 @@ func TestNoViewReadsAllPortionsOfAListing(t *testing.T) {
 		}
 		for n := range ast.Preorder(f.ast) {
 			view, ok := n.(*ast.FuncLit)
-			if !ok || view.Type.Params.NumFields() == 0 || types.ExprString(view.Type.Params.List[0].Type) != "*core.Machine" {
+			if !ok || view.Type.Params.NumFields() == 0 || types.ExprString(view.Type.Params.List[0].Type) != "*core.View" {
 				continue
 			}
 			for n := range ast.Preorder(view.Body) {

@@ -28,7 +28,7 @@ type found struct {
 func find(set *groups.Set, o Options) (*found, error) {
 	f := &found{set: set, salvage: &core.Salvage{Expire: o.Expire, Now: time.Now().UnixMilli()}}
 	exists := false
-	set.View(groups.System, func(m *core.Machine) {
+	set.View(groups.System, func(m *core.View) {
 		f.registered, exists = m.RegisteredVhost(o.Vhost)
 		f.grants = grantsOf(m, o.Vhost)
 	})
@@ -42,7 +42,7 @@ func find(set *groups.Set, o Options) (*found, error) {
 	}
 	f.chosen = chosen
 	for i, group := range chosen.groups {
-		set.View(group, func(m *core.Machine) {
+		set.View(group, func(m *core.View) {
 			m.Salvage(entry.CopyKey{ID: f.registered.ID, Copy: chosen.number}, f.salvage)
 			if i == 0 {
 				f.bridges = bridgesOf(m, o.Vhost)
@@ -52,7 +52,7 @@ func find(set *groups.Set, o Options) (*found, error) {
 	return f, nil
 }
 
-func bridgesOf(m *core.Machine, vhost string) (list []bridge.Bridge) {
+func bridgesOf(m *core.View, vhost string) (list []bridge.Bridge) {
 	for _, p := range m.VhostParameters(vhost) {
 		switch p.Component {
 		case bridge.ComponentShovel, bridge.ComponentUpstream, bridge.ComponentUpstreamSet:
@@ -75,7 +75,7 @@ func (f *found) copies() (list []vhostCopy) {
 	byNumber := map[uint64]vhostCopy{}
 	for _, group := range f.set.Data() {
 		var parts []core.CopyInfo
-		f.set.View(group, func(m *core.Machine) { parts = m.Copies(f.registered.ID) })
+		f.set.View(group, func(m *core.View) { parts = m.Copies(f.registered.ID) })
 		for _, part := range parts {
 			if part.Phase == entry.CopyArriving || part.Phase == entry.CopyDiscarded {
 				continue

@@ -59,7 +59,7 @@ func (u *upload) request() api.NewVhostRestore {
 }
 
 // grantsOf returns the permissions in a vhost, by user.
-func grantsOf(m *core.Machine, vhost string) (grants []api.VhostGrant) {
+func grantsOf(m *core.View, vhost string) (grants []api.VhostGrant) {
 	created, topics := map[string]uint64{}, map[string][]api.TopicPermission{}
 	for _, user := range m.Users() {
 		created[user.Name] = user.Created

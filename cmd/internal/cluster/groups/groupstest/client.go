@@ -67,7 +67,7 @@ func (c Client) Send(queue string, bodies ...string) {
 
 // Queue returns a queue of Vhost as this node's replica has it.
 func (n *Node) Queue(name string) (q core.QueueInfo) {
-	n.View(Data, func(m *core.Machine) { q, _ = m.Queue(Vhost, name) })
+	n.View(Data, func(m *core.View) { q, _ = m.Queue(Vhost, name) })
 	return q
 }
 

@@ -27,6 +27,9 @@ type Node struct {
 	Log    *slog.Logger
 	Tasks  *task.Runner
 
+	// Applying, if set before the cluster starts, sees each encoded command under its machine's lock.
+	Applying func(command []byte)
+
 	t  *testing.T
 	fs vfs.FS
 }
@@ -34,7 +37,13 @@ type Node struct {
 func openNode(t *testing.T, id uint64) *Node {
 	log := slog.New(slog.DiscardHandler)
 	n := &Node{Set: groups.New(id, 1, log), Log: log, Tasks: task.NewRunner(log, 0), t: t, fs: vfs.NewMem()}
-	db, err := store.Open(n.fs, "store", store.Options{SyncLog: n.SyncLog, Level: entry.Level + 1, MemTableBytes: 1 << 20})
+	skipNone := func(_ core.CommandID, rest []byte) bool {
+		if n.Applying != nil {
+			n.Applying(rest)
+		}
+		return false
+	}
+	db, err := store.Open(n.fs, "store", store.Options{SyncLog: n.SyncLog, Level: entry.Level + 1, MemTableBytes: 1 << 20, Skip: skipNone})
 	Must(t, err)
 	t.Cleanup(func() { Must(t, db.Close()) })
 	Must(t, n.Open(db))

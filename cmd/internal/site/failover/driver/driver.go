@@ -308,7 +308,7 @@ func (d *Driver) refresh() failover.Site {
 // readState updates a failover State from the value stored in group 0. While that group is stuck,
 // the State stays as it is.
 func (d *Driver) readState(st *failover.State) {
-	d.o.Groups.TryView(groups.System, func(m *core.Machine) {
+	d.o.Groups.TryView(groups.System, func(m *core.View) {
 		if value, revision := m.Register(stateRegister); revision != st.Revision {
 			*st = failover.State{Revision: revision}
 			if json.Unmarshal([]byte(value), st) != nil {

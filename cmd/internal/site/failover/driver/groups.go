@@ -27,7 +27,7 @@ type groupPolicies struct {
 	Lossy   []string      // the vhosts that may lose confirms
 }
 
-var policiesQuery = groups.NewQuery("failover.policies", func(m *core.Machine, _ struct{}) (p groupPolicies) {
+var policiesQuery = groups.NewQuery("failover.policies", func(m *core.View, _ struct{}) (p groupPolicies) {
 	for _, c := range m.GuardedConfirms() {
 		p.OnLoss = shorter(p.OnLoss, time.Duration(c.Degrade)*time.Millisecond)
 		p.Default = p.Default || c.Degrade == 0
@@ -74,7 +74,7 @@ func (d *Driver) readPolicies(ctx context.Context, s *failover.Site) {
 }
 
 func vhostsOf(set *groups.Set, group uint64) (names []string) {
-	set.TryView(groups.System, func(m *core.Machine) {
+	set.TryView(groups.System, func(m *core.View) {
 		for _, v := range m.RegisteredVhosts() {
 			if slices.Contains(v.Groups(), group) {
 				names = append(names, v.Name)

@@ -25,7 +25,7 @@ type mirror struct {
 // read updates the copy. While the system group is stuck, it stays as it is.
 func (x *mirror) read(set *groups.Set) {
 	text := x.text
-	set.TryView(groups.System, func(m *core.Machine) { text = m.Parameter("", mirrorParameter) })
+	set.TryView(groups.System, func(m *core.View) { text = m.Parameter("", mirrorParameter) })
 	if text != x.text {
 		*x = mirror{text: text}
 		x.since, _ = set.System().State.Applied()
