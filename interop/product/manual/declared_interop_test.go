@@ -23,7 +23,8 @@ type lifecycle struct {
 func TestADeclaredDeploymentChangesUnnoticed(t *testing.T) {
 	l := &lifecycle{declared: deploy(t)}
 	l.described = strings.ReplaceAll(l.run("cat mq/deployment.yaml", localhost), "127.0.", "10.0.")
-	l.run("understudy queues add orders", localhost)
+	l.run("understudy queues add orders; echo old-password | understudy users add shop -", localhost)
+	l.run("understudy permissions set shop '.*' '.*' '.*'", localhost)
 	finish := l.startTraffic()
 
 	l.change("backup-to:", "settings:\n  log-level: info\nbackup-to:")
@@ -41,8 +42,19 @@ func TestADeclaredDeploymentChangesUnnoticed(t *testing.T) {
 	}
 
 	l.startWitness(secondWitness)
-	l.change(firstWitness, secondWitness)
+	l.askWitness("auth/role/add", `{"name":"root"}`)
+	for _, user := range []string{"root", "old", "new"} {
+		l.askWitness("auth/user/add", `{"name":"`+user+`","password":"secret"}`)
+		l.askWitness("auth/user/grant", `{"user":"`+user+`","role":"root"}`)
+	}
+	l.askWitness("auth/enable", "{}")
+	l.file("witness-login", "old:secret\n")
+	l.change(firstWitness, secondWitness, "backup-to:", "witness-token-file: ../witness-login\nbackup-to:")
 	l.crash(firstWitness)
+	l.file("witness-login", "new:secret\n")
+	l.change("backup-to:", "# The witness has a new login.\nbackup-to:")
+	l.askWitness("auth/user/delete", `{"name":"old"}`)
+	l.rotatePassword()
 
 	east := append(nodesOf(firstSite), firstSite+"4")
 	l.destroy(east...)
@@ -114,6 +126,36 @@ func (l *lifecycle) change(pairs ...string) {
 	l.take(stepsOf(l.pages, declaredPair)[5].block)
 }
 
+// askWitness sends a request to the second witness, as its user root once that exists.
+func (l *lifecycle) askWitness(path, body string) {
+	const post = "curl -sS --retry 30 --retry-connrefused --retry-delay 1 --cacert witness-ca.crt https://" + secondWitness + ":2379/v3/"
+	login := l.run(post+`auth/authenticate -d '{"name":"root","password":"secret"}'`, localhost)
+	header := ""
+	if token := regexp.MustCompile(`"token":"(.*?)"`).FindStringSubmatch(login); token != nil {
+		header = " -H 'Authorization: " + token[1] + "'"
+	}
+	l.run(post+path+header+" --fail-with-body -d '"+body+"'", localhost)
+}
+
+// rotatePassword follows the section on an application's password. The application keeps its connection.
+func (l *lifecycle) rotatePassword() {
+	wantLogins := func(oldWorks bool) {
+		for password, want := range map[string]bool{"old-password": oldWorks, "new-password": true} {
+			conn, err := amqp.Dial(l.sidecarURL("shop:" + password))
+			if (err == nil) != want {
+				l.t.Fatalf("the login with %s gives %v", password, err)
+			}
+			if err == nil {
+				must(l.t, conn.Close())
+			}
+		}
+	}
+	l.run("echo new-password | understudy users password shop - --overlap 1h", localhost)
+	wantLogins(true)
+	l.run("echo new-password | understudy users password shop -", localhost)
+	wantLogins(false)
+}
+
 // followAdvice runs a command once the problems name it.
 func (l *lifecycle) followAdvice(pattern string) {
 	l.await("understudy problems", func(output string) bool {
@@ -166,7 +208,7 @@ func (l *lifecycle) awaitSites(names ...string) {
 
 // startTraffic starts an application without any code to reconnect, which receives each numbered message that it sends.
 func (l *lifecycle) startTraffic() (finish func()) {
-	ch := l.connect(30 * time.Minute)
+	ch := l.connect("shop:old-password", 30*time.Minute)
 	deliveries, err := ch.Consume("orders", "", false, false, false, false, nil)
 	must(l.t, err)
 	roundTrip := func(body string) error {

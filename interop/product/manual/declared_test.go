@@ -78,7 +78,7 @@ func TestADeclaredPairKeepsAConfirmedMessageThroughTheLossOfItsPrimary(t *testin
 	steps := stepsOf(d.pages, declaredPair)
 	distribute, startNodes, check := steps[1].block, steps[2].block, steps[len(steps)-1].block
 	d.awaitMonitoring()
-	ch := d.connect(2 * harness.Timeout)
+	ch := d.connect("admin:"+d.password, 2*harness.Timeout)
 	d.rotateSecrets()
 	putQueue := d.startBalancer()
 	putQueue("orders")
@@ -230,11 +230,15 @@ func (d *declared) startBalancer() (putQueue func(name string)) {
 	}
 }
 
+func (d *declared) sidecarURL(login string) string {
+	return "amqp://" + login + "@" + localhost + ":" + d.ports["5672"]
+}
+
 // connect opens the application's only channel. It has no code to reconnect, and ends after a time.
-func (d *declared) connect(lifetime time.Duration) *amqp.Channel {
+func (d *declared) connect(login string, lifetime time.Duration) *amqp.Channel {
 	var conn *amqp.Connection
 	harness.Eventually(d.t, func(context.Context) (err error) {
-		conn, err = amqp.Dial("amqp://admin:" + d.password + "@" + localhost + ":" + d.ports["5672"])
+		conn, err = amqp.Dial(d.sidecarURL(login))
 		return err
 	})
 	watchdog := time.AfterFunc(lifetime, func() { _ = conn.CloseDeadline(time.Now()) })
