@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,8 +15,10 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/linkmode"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 // This file has the settings that declare a deployment's protection.
@@ -236,5 +239,34 @@ func (c Config) checkSites(f *Faults) {
 	}
 	if host, _, _ := net.SplitHostPort(c.Peer); host == "" || net.ParseIP(host).IsUnspecified() {
 		f.add("peer", "needs a host at which the other nodes reach this one, because --sites is set")
+	}
+	if onLoopback(c.Link) && !onLoopback(c.Peer) {
+		f.add("link", "is a loopback address, at which the other sites cannot reach this node")
+	}
+	c.checkDistinctPorts(f)
+}
+
+func onLoopback(address string) bool {
+	host, _, _ := net.SplitHostPort(address) // another check reports a malformed address
+	return platform.IsLoopback(host)
+}
+
+// checkDistinctPorts finds listeners that would stop the node at its start, so that a description with them is not written.
+func (c Config) checkDistinctPorts(f *Faults) {
+	all := []Listener{
+		{"peer", c.Peer}, {"link", cmp.Or(c.Link, linkDefault)}, {"admin", c.Admin}, {"metrics", c.Metrics}, {"metrics-tls", c.MetricsTLS},
+	}
+	for _, p := range api.ClientPorts {
+		all = append(all, Listener{p.Setting, c.Address(p)})
+	}
+	for i, a := range all {
+		host, port, err := net.SplitHostPort(a.Address)
+		for _, b := range all[:i] {
+			otherHost, otherPort, _ := net.SplitHostPort(b.Address)
+			if err == nil && port != "0" && port == otherPort && (host == otherHost || host == "" || otherHost == "") {
+				f.add(a.Protocol, "has the same port as --%s", b.Protocol)
+				f.add(b.Protocol, "has the same port as --%s", a.Protocol)
+			}
+		}
 	}
 }

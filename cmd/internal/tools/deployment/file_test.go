@@ -109,6 +109,8 @@ func TestABadFileNamesItsLineAndChangesNothing(t *testing.T) {
 		described + "settings:\n  node-id: 4":              "line 9: node-id follows from",
 		described + "settings:\n  default-pass: x":         "is a secret",
 		described + "settings: {backup-encrypt-to: age1x}": "line 8: settings: backup-encrypt-to",
+		described + "settings: {mqtt: 15672}":              "line 8",
+		described + "settings: {link: localhost:7500}":     "is a loopback address",
 		described + "settings: [a]":                        "line 8: expected lines",
 		described + "hosts: {c1: {zone: x}}":               "line 8: hosts: c1 is no host",
 		described + "s3-region: [a]":                       "line 8: expected one value",
