@@ -126,7 +126,7 @@ func (c *client) promotionTable(p api.Promotion) error {
 	if p.Kind == api.PromotionRevived {
 		return printRevival(c.out, p)
 	}
-	fmt.Fprintf(c.out, "cluster %s was promoted (%s), generation %d; its primary was %s\n", p.Cluster, p.Kind, p.Generation, p.Source)
+	fmt.Fprintf(c.out, "cluster %s was promoted (%s); its primary was %s\n", p.Cluster, p.Kind, p.Source)
 	if warning := p.PullWarning(); warning != "" {
 		defer fmt.Fprintf(c.out, "\n%s\n", warning)
 	}
@@ -167,7 +167,10 @@ func linkStatus(c *client, _ []string) error {
 		return err
 	}
 	c.printProtection(protection, l.Failover)
-	fmt.Fprintf(c.out, "%s, generation %d", l.Role, max(l.Generation, l.SourceGeneration))
+	fmt.Fprint(c.out, l.Role)
+	if c.verbose {
+		fmt.Fprintf(c.out, ", generation %d", max(l.Generation, l.SourceGeneration))
+	}
 	step := ""
 	if l.Switch != nil {
 		step = l.Switch.Step
