@@ -198,6 +198,8 @@ type Status struct {
 	Standby     bool              `json:"standby,omitempty"`  // the group originates nothing
 	Position    uint64            `json:"position,omitempty"` // on a standby, the index of the primary's last replayed entry
 	Error       string            `json:"error,omitempty"`    // why the group stopped
+	// Founding is set while a new cluster waits for the answers of all its first members.
+	Founding bool `json:"founding,omitempty"`
 	// Remote is set if this node has no replica. The other fields are then as the leader last
 	// reported them, and empty before that.
 	Remote     bool       `json:"remote,omitempty"`

@@ -1,15 +1,12 @@
 package replication
 
 import (
-	"errors"
 	"strings"
-	"time"
-
-	"github.com/understudy-mq/understudy/internal/founding"
 )
 
 // The members in Options.Peers found their cluster by electing a leader without entries. Nodes that
 // have lost their volumes would do the same, so each first asks the others whether they have data.
+// It needs every answer: two emptied nodes would otherwise shut out a late third, which has the only copy.
 
 // The values of env.formation.
 const (
@@ -17,9 +14,6 @@ const (
 	formationDelayed
 	formationForbidden
 )
-
-// formationTicks is founding.Timeout at the default length of a tick.
-const formationTicks = 200
 
 // formation is the state of a system group that has only its first membership.
 type formation struct {
@@ -49,13 +43,10 @@ func (g *Group) tickFormation() {
 // reviewFormation decides whether this node's groups may elect a leader without entries.
 func (g *Group) reviewFormation() {
 	state := int32(formationAllowed)
-	switch err := g.foundingEvidence().Check(); {
-	case !g.blank:
+	if g.blank {
+		state = g.formationState()
+	} else {
 		g.formation = nil
-	case errors.Is(err, founding.ErrExists):
-		state = formationForbidden
-	case err != nil:
-		state = formationDelayed
 	}
 	if g.env.formation.Swap(state) != state && state == formationAllowed {
 		g.env.tell(event{kind: eventCall, call: func(g *Group) {
@@ -65,21 +56,23 @@ func (g *Group) reviewFormation() {
 	}
 }
 
-func (g *Group) foundingEvidence() founding.Evidence {
-	e := founding.Evidence{
-		Exists:  g.env.opts.Founded,
-		Waited:  time.Duration(g.ticks) * (founding.Timeout / formationTicks),
-		Timeout: founding.Timeout,
-	}
+func (g *Group) formationState() int32 {
+	exists, unanswered := g.env.opts.Founded, false
 	for _, id := range g.members.ids() {
 		hasCluster, answered := g.formation.hasCluster[id]
 		if strings.Contains(g.env.refusalBy(id), notMember) {
 			g.formation.refused = true
 		}
-		e.Exists = e.Exists || hasCluster || g.formation.refused
-		e.Unanswered = e.Unanswered || (!answered && id != g.env.self)
+		exists = exists || hasCluster || g.formation.refused
+		unanswered = unanswered || (!answered && id != g.env.self)
 	}
-	return e
+	switch {
+	case exists:
+		return formationForbidden
+	case unanswered:
+		return formationDelayed
+	}
+	return formationAllowed
 }
 
 // refusalBy returns the reason for which a peer has refused this node's last connection, or "".

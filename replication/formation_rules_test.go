@@ -8,11 +8,10 @@ import (
 
 func TestEmptyNodesFoundAClusterOnlyIfNoneIsKnownToExist(t *testing.T) {
 	decide(t, "system empty % > campaign PreVote=term=2+end=1,1", "delayed forbidden all-forgot PreVote PreVoteResp", facts.Table{
-		"":                                  "delayed PreVoteResp=2",
-		"LogEnd=2+end=1,1":                  "delayed PreVoteResp=2",
+		"":                                  "delayed",
+		"LogEnd=2+end=1,1":                  "delayed",
 		"LogEnd=2+end=1,1 LogEnd=3+end=1,1": "PreVote=2 PreVote=3 PreVoteResp=2",
-		"tick=199":                          "delayed PreVoteResp=2",
-		"tick=200":                          "PreVote=2 PreVote=3 PreVoteResp=2",
+		"LogEnd=2+end=1,1 tick=2000":        "delayed",
 		"LogEnd=2+end=2,2 tick=200":         "forbidden",
 		"LogEnd=2+end=1,1+lost":             "forbidden",
 		"founded tick":                      "forbidden",

@@ -340,15 +340,8 @@ func TestAFirstMemberRegistersOnlyOnceItHasData(t *testing.T) {
 			if way == nil {
 				way = newHalfOpen(t, m.network, m.opts.Peers[3])
 			}
-			self := m.opts.NodeID
-			m.opts.PeerAddr = func(id uint64) string {
-				switch {
-				case id == 3:
-					return proxyAddress
-				case self == 3 && !way.small.Load():
-					return "127.0.0.1:1" // a closed port, so that the other nodes form the cluster without node 3
-				}
-				return ""
+			m.opts.PeerAddr = func(id uint64) string { // node 3 answers, but hears nothing while the others form the cluster
+				return map[uint64]string{3: proxyAddress}[id]
 			}
 		})
 		<-ms[1].reg

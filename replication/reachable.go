@@ -42,6 +42,14 @@ func (n *Node) Detour(peer uint64) (via uint64) {
 // Stuck reports whether small packets reach a peer directly, but data does not.
 func (n *Node) Stuck(peer uint64) bool { return n.wires != nil && n.wires.Stuck(peer) }
 
+// Claimant returns the address of a node that keeps dialling this one as a member of another cluster, or "".
+func (n *Node) Claimant() string {
+	if n.wires == nil {
+		return ""
+	}
+	return n.wires.Claimant()
+}
+
 // Inquire sends a question to Options.Inquired of the node at a peer address, which may belong to another
 // cluster, and returns the answer.
 func (n *Node) Inquire(ctx context.Context, address string, question []byte) ([]byte, error) {

@@ -109,7 +109,7 @@ func (s standing) objections(i intent) rule {
 			voteInNewTerm.brokenIf(s.lostVotes && oldTerm && i.act == actVote) |
 			voteAfterSurveyedTerm.brokenIf(i.term <= s.surveyedTerm && i.act == actVote) |
 			voteNeedsLog.brokenIf(s.noLog && !s.lostVotes) | // with amnesia, the floor stands for the log
-			noSecondFounding.brokenIf(founds && s.formation == formationForbidden)
+			noSecondFounding.brokenIf(founds && s.formation != formationAllowed)
 	case actCampaign, actPreCampaign: // the refusal of a pre-vote is how a replica with the longest log learns the term
 		return survey |
 			campaignAfterSurveyedTerm.brokenIf(i.term <= s.surveyedTerm && i.act == actCampaign) |

@@ -236,7 +236,7 @@ func (m *model) vote(s modelState, node, candidate int) {
 	if c.role == follows || n.term > c.term || n.voted || c.log.end().before(n.log.end()) {
 		return
 	}
-	if m.remindedFirst(&s, node, c.log) || (node == nodeB && m.hearsOfCluster && s.formation == formationDelayed) {
+	if m.remindedFirst(&s, node, c.log) {
 		return
 	}
 	if m.allows(&s, node, actVote, c.term, c.log) {

@@ -30,9 +30,8 @@ type modelFault struct {
 
 	needs rule // the rules whose need this fault shows
 
-	afterCommit    bool                       // the group has committed an entry before
-	reminds        func(sender modelLog) bool // a node with this log has seen the data that B has lost
-	hearsOfCluster bool                       // a node with data answers B before a candidate asks it
+	afterCommit bool                       // the group has committed an entry before
+	reminds     func(sender modelLog) bool // a node with this log has seen the data that B has lost
 }
 
 func everyPeer(modelLog) bool       { return true }
@@ -56,7 +55,7 @@ var modelFaults = []modelFault{
 	{name: "the emptied volume of a node that has joined", stage: unaware, noLog: true, reminds: peersWithData, needs: voteNeedsLog},
 	{
 		name: "the emptied volume of a founder", stage: unaware, formation: formationDelayed,
-		afterCommit: true, reminds: peersWithData, hearsOfCluster: true,
+		afterCommit: true, reminds: peersWithData,
 		needs: foundingNeedsConsent | noSecondFounding,
 	},
 	{
@@ -128,20 +127,13 @@ func TestEachRuleOfStandingIsNeeded(t *testing.T) {
 	}
 }
 
-// The guarantees list these faults as undetectable. In each, B and the node that it reaches have the same state as
-// after a harmless restart or at a first start. A rule against them would keep two of three nodes from serving.
+// The guarantees list this fault as undetectable. B and the node that it reaches have the same state as after a harmless
+// restart. A rule against it would keep two of three nodes from serving.
 func TestALossWithoutEvidenceCanBreakRaft(t *testing.T) {
-	for _, fault := range []modelFault{
-		{name: "an older copy whose survey ends without an answer", loses: losesRecentState, stage: recovered},
-		{
-			name: "an emptied founder that reaches only an empty node", stage: unaware, formation: formationDelayed,
-			afterCommit: true, reminds: peersWithData,
-		},
-	} {
-		failure, _ := model{modelFault: fault, terms: 2, entries: 1}.search()
-		t.Log(failure)
-		if failure == "" {
-			t.Errorf("%s: the search finds no failure", fault.name)
-		}
+	fault := modelFault{name: "an older copy whose survey ends without an answer", loses: losesRecentState, stage: recovered}
+	failure, _ := model{modelFault: fault, terms: 2, entries: 1}.search()
+	t.Log(failure)
+	if failure == "" {
+		t.Error("the search finds no failure")
 	}
 }

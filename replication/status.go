@@ -29,6 +29,7 @@ func (g *Group) Status() Status {
 	g.statusLock.Unlock()
 	s.FirstIndex, _ = g.log.FirstIndex()
 	s.LastIndex, _ = g.log.LastIndex()
+	s.Founding = g.env.formation.Load() == formationDelayed
 	s.CommitLatency = time.Duration(g.submits.latency.Load())
 	return s
 }

@@ -108,6 +108,11 @@ func (t *Transport) validate(h *Hello) error {
 		}
 		return ErrUndecided
 	}
+	own := t.opts.ClusterID()
+	foreign := checkCluster(h, own)
+	if foreign != nil && !h.Fresh {
+		t.claim.Store(&claim{h.Address, time.Now()})
+	}
 	if h.To != t.opts.Self {
 		return fmt.Errorf("%w: this is node %d, but the peer (node %d) expected node %d: check the members' addresses",
 			ErrRefused, t.opts.Self, h.From, h.To)
@@ -115,9 +120,8 @@ func (t *Transport) validate(h *Hello) error {
 	if h.From == t.opts.Self || h.From == 0 {
 		return fmt.Errorf("%w: the peer has node id %d, as this node does: give each node a unique id", ErrRefused, h.From)
 	}
-	own := t.opts.ClusterID()
-	if err := checkCluster(h, own); err != nil {
-		return err
+	if foreign != nil {
+		return foreign
 	}
 	if err := t.opts.Admit(*h); err != nil {
 		if errors.Is(err, ErrUndecided) {
@@ -129,6 +133,20 @@ func (t *Transport) validate(h *Hello) error {
 		return checkCluster(h, t.first.choose(h, t.opts.Fresh()))
 	}
 	return nil
+}
+
+// claim is the last handshake of a node that has the data of another cluster.
+type claim struct {
+	address string
+	at      time.Time
+}
+
+// Claimant returns the address of a node that keeps dialling this one as a member of another cluster, or "".
+func (t *Transport) Claimant() string {
+	if c := t.claim.Load(); c != nil && time.Since(c.at) < handshakeTime {
+		return c.address
+	}
+	return ""
 }
 
 // checkCluster returns an error if a hello names another cluster than own.

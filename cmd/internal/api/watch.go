@@ -53,6 +53,7 @@ const (
 	ProblemWeakSecret     = "weak-peer-secret"
 	ProblemPlainPort      = "port-without-tls"
 	ProblemAlone          = "node-alone"
+	ProblemSecondCluster  = "second-cluster"
 	ProblemRabbitMQ       = "rabbitmq-config"
 )
 

@@ -213,7 +213,9 @@ func (n *Node) holdsClients() bool {
 // Incomplete returns the reason why the node should not get clients although it works, or "": it
 // should have peers, and has none.
 func (n *Node) Incomplete() string {
-	switch {
+	switch claimant := n.Claimant(); {
+	case n.discovery == nil && claimant != "" && len(n.groups.Members()) == 1: // clients would be divided between two clusters
+		return fmt.Sprintf("the node at %s belongs to another cluster, which has a member at this node's address", claimant)
 	case n.discovery == nil || !n.groups.Registered(groups.System):
 	case n.discovery.Rival() != "":
 		return fmt.Sprintf("%s belongs to another cluster, which this node cannot join because it has data of its own", n.discovery.Rival())

@@ -55,7 +55,7 @@ func TestAnEmptiedSiteOfAPairFoundsNoPrimaryBesideTheOther(t *testing.T) {
 	})
 }
 
-func TestAFirstMemberThatIsLateJoinsAlthoughTheOtherSiteHasData(t *testing.T) {
+func TestAnEmptiedFirstMemberJoinsAlthoughTheOtherSiteHasData(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		a, b := both(t)
 		members := nodetest.Together(t, 3)
@@ -65,11 +65,13 @@ func TestAFirstMemberThatIsLateJoinsAlthoughTheOtherSiteHasData(t *testing.T) {
 		}
 		members[0].Link = a.Link
 		first, second := start(t, members[0]), start(t, members[1])
+		stop(t, serving(t, members[2]))
+		members[2].Data = t.TempDir()
 		ready(t, first, second)
 		send(t, dial(t, first), "q", "kept")
 		follows(t, first, serving(t, b))
 		if got := take(t, dial(t, serving(t, members[2])), "q"); got != "kept" {
-			t.Errorf("the late member has %q", got)
+			t.Errorf("the emptied member has %q", got)
 		}
 	})
 }

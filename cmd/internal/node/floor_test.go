@@ -106,14 +106,16 @@ func TestNoClientIsServedBelowTheFloor(t *testing.T) {
 }
 
 // The nodes simulate a newer release, so that the floor alone is not enough.
-func TestANewClusterHasTheNewestLevelWithoutItsThirdNode(t *testing.T) {
+func TestANewClusterHasTheNewestLevelAsSoonAsItIsReady(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		all := []config.Config{settings(t, 1), settings(t, 2), settings(t, 3)}
 		for i := range all {
 			all[i].Cluster = fmt.Sprintf("1=%s,2=%s,3=%s", all[0].Peer, all[1].Peer, all[2].Peer)
 		}
 		first, second := startNewer(t, all[0]), startNewer(t, all[1])
+		third := startNewer(t, all[2])
 		ready(t, first, second)
+		stop(t, third)
 		for _, g := range first.groups.All() {
 			if level := first.groups.Level(g); level != newest {
 				t.Errorf("group %d serves at level %d", g, level)

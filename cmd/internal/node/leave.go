@@ -150,6 +150,22 @@ func (n *Node) claimOnCluster() discovery.Claim {
 	return discovery.New
 }
 
+// Claimant returns the peer address of a node of another cluster that has a member at this node's address, or "".
+func (n *Node) Claimant() string {
+	if n.plan.Inherits { // a rejoin replaces a site's cluster, and may leave fenced nodes behind
+		return ""
+	}
+	return n.groups.Node().Claimant()
+}
+
+// yieldToClaimant makes a node that has founded a cluster on an emptied volume return to its former one, if that loses no
+// message. Discovery has its own comparison of claims.
+func (n *Node) yieldToClaimant(context.Context) {
+	if at := n.Claimant(); at != "" && (member{n}).Claim() == discovery.New {
+		member{n}.GiveWay(at)
+	}
+}
+
 func (n *Node) isPaired() bool {
 	return n.groups.IsStandby() || n.keys.Paired() || n.cfg.LinkAddress() != ""
 }

@@ -43,7 +43,7 @@ func TestANodeThatKnowsNoUsersYetSaysSo(t *testing.T) {
 		talk(t, n, []exchange{
 			{"GET", "/api/whoami", "", 503, "users are not known yet: no quorum: this node cannot reach a leader of the cluster"},
 		})
-		talk(t, n, []exchange{{"GET", "/health/ready", "", 503, "no quorum: 1 of 3 nodes reachable, 2 needed"}})
+		talk(t, n, []exchange{{"GET", "/health/ready", "", 503, "no quorum: 1 of 3 nodes reachable; a new cluster needs all"}})
 		n.observer().Registered(groups.System, 1)
 		talk(t, n, []exchange{{"GET", "/api/whoami", "", 503, "users are not known yet: cluster is forming"}})
 	})

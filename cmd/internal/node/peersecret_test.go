@@ -32,9 +32,12 @@ func wantRefusal(t *testing.T, n *Node, cause string) {
 func TestANodeWithAnotherCookieStaysOutsideAndSaysWhy(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		var nodes []*Node
-		for i, c := range nodetest.Together(t, 3) {
-			nodes = append(nodes, start(t, withCookie(c, []string{"cookie", "cookie", "biscuit"}[i])))
+		for _, c := range nodetest.Together(t, 3) {
+			nodes = append(nodes, start(t, withCookie(c, "cookie")))
 		}
+		ready(t, nodes...)
+		stop(t, nodes[2])
+		nodes[2] = start(t, withCookie(nodes[2].cfg, "biscuit"))
 		ready(t, nodes[:2]...)
 		nodetest.Send(t, nodetest.Dial(t, nodes[0]), "q", "body")
 		for _, n := range nodes {
@@ -52,7 +55,6 @@ func TestACertificateDoesNotReplaceASecretThatIsSetToo(t *testing.T) {
 			c.PeerSecret = []string{"secret", "secret", ""}[i]
 			nodes = append(nodes, start(t, c))
 		}
-		ready(t, nodes[:2]...)
 		wantRefusal(t, nodes[2], "has no secret")
 	})
 }

@@ -40,6 +40,19 @@ var provocations = map[string]func(t *testing.T) *Node{
 	api.ProblemWorkLimit:    ringOfDeadLetters,
 	api.ProblemLimitReached: cappedSession,
 	api.ProblemSharedID:     sharedClientID,
+	api.ProblemSecondCluster: func(t *testing.T) *Node {
+		c, joiner := settings(t, 1), settings(t, 2)
+		first := serving(t, c)
+		joiner.Join = "http://" + address(first, protocolHTTP)
+		second := serving(t, joiner)
+		stop(t, second)
+		stop(t, first)
+		c.Data = t.TempDir()
+		first = serving(t, c)
+		send(t, dial(t, first), "q", "in the second cluster")
+		start(t, joiner)
+		return first
+	},
 	api.ProblemLettersWait: func(t *testing.T) *Node {
 		n := serving(t, settings(t, 1))
 		administer(t, n, "PUT", "/api/queues/%2F/q", `{"arguments":{"x-queue-type":"quorum","x-message-ttl":1,"x-overflow":"reject-publish",

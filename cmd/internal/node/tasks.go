@@ -87,6 +87,8 @@ func (n *Node) startTasks() error {
 	n.runner.Start(n.scrub.Tasks()...)
 	if n.discovery != nil {
 		n.runner.Start(task.Once("discovery", panics.Task, n.discovery.Watch), task.Once("settling in the cluster", panics.Task, n.settle))
+	} else if n.founds() {
+		n.runner.Start(task.Every("return to a former cluster", joinPause, n.yieldToClaimant))
 	}
 	if n.tracer != nil {
 		n.runner.Start(n.lookups.TraceTask())

@@ -148,6 +148,8 @@ func (h *Health) historyReach() *api.HistoryReach {
 func (h *Health) clusterFacts() health.Cluster {
 	f := h.memberFacts()
 	f.Incomplete = h.o.Node.Incomplete()
+	f.Claimant = h.o.Node.Claimant()
+	f.Founding = h.o.Groups.Status(groups.System).Founding
 	f.Filling = h.o.Node.Filling()
 	f.AwaitsPeers = h.o.Node.AwaitsPeers()
 	for _, s := range h.o.Groups.Statuses() {

@@ -40,6 +40,8 @@ type Node interface {
 	Ready() error
 	// Incomplete returns the reason why a ready node should get no clients, or "".
 	Incomplete() string
+	// Claimant returns the peer address of a node of another cluster that has a member at this node's address, or "".
+	Claimant() string
 	// Filling returns the reason why a node that began without data does not have it all yet, or "".
 	Filling() string
 	// AwaitsPeers reports whether the node has restarted with its data, and lacks the nodes for a quorum.

@@ -230,12 +230,8 @@ func (s *Set) NotServing(id uint64) error {
 		}
 	}
 	status := s.Status(id)
-	reachable := 0
-	for _, voter := range status.Voters {
-		if s.node.Reachable(voter) {
-			reachable++
-		}
-	}
+	absent := slices.DeleteFunc(slices.Clone(status.Voters), s.node.Reachable)
+	reachable := len(status.Voters) - len(absent)
 	switch voters := len(status.Voters); {
 	case s.Replica(id) == nil:
 		return fmt.Errorf("group %d: %w", id, ErrNoReplica)
@@ -243,6 +239,9 @@ func (s *Set) NotServing(id uint64) error {
 		return fmt.Errorf("this node is waiting for the other nodes to add it to Raft group %d", id)
 	case status.Leader != 0:
 		return fmt.Errorf("this node is catching up with Raft group %d", id)
+	case status.Founding && len(absent) > 0:
+		return fmt.Errorf("no quorum: %d of %d nodes reachable; a new cluster needs all to answer, and node %d has not",
+			reachable, voters, absent[0])
 	case reachable <= voters/2:
 		return fmt.Errorf("no quorum: %d of %d nodes reachable, %d needed; start the other nodes or repair the network",
 			reachable, voters, voters/2+1)

@@ -68,7 +68,7 @@ func (f *facts) objections(p *Plan) rule {
 		listedClusterCounts.brokenIf(a.Listed.Cluster != "" || a.Exists) |
 		otherSiteIsAsked.brokenIf(primary && knowsOtherSite && !f.asked(AskOtherSite)) |
 		discoveryAgrees.brokenIf(p.Discovery != nil && !f.asked(AskDiscovery)) |
-		callersAreAwaited.brokenIf(unaided && a.Verdict != SiteExists && p.mayBeCalled() && !f.asked(AskCallers)) |
+		callersAreAwaited.brokenIf(unaided && a.Verdict != SiteExists && (p.mayBeCalled() || d.Departed) && !f.asked(AskCallers)) |
 		sitesAgree.brokenIf(s.Sites && a.Verdict != AllEmpty && a.Verdict != OtherSiteServes) |
 		invitationIsAccepted.brokenIf(s.Invited && a.Invited.Cluster == "") |
 		onlyTheLowestInvited.brokenIf(s.Invited && !p.isLowest()) |

@@ -31,7 +31,7 @@ type Verdict struct {
 
 // rules are the health checks. Each returns the findings about one subject, and leaves Since unset.
 var rules = []func(*Facts) []api.Problem{
-	excludedNodes, unreachableNodes, partitions, leaderlessGroups, unreadyNodes, incomingSnapshots,
+	excludedNodes, secondCluster, unreachableNodes, partitions, leaderlessGroups, unreadyNodes, incomingSnapshots,
 	groupsWithoutQuorum, missingReplicas, unpromotedNodes, unmetRules, stuckMoves, blockedDrains, lostWrites,
 	stuckVhostMoves, vhostsWithoutData, incompleteReplicas, sharedHosts,
 	stoppedGroups, stalledGroups, shortages, fillingResources, slowDisk, slowParts,

@@ -186,6 +186,7 @@ type state struct {
 
 var states = append(placementStates, []state{
 	{"node-silent", "nodes delete 2", changes{dead(2)}},
+	{"no-leader!", "not formed: it waits for understudy@3", changes{dead(3), leaderless, func(f *Facts) { f.Founding = true }}},
 	{"no-leader!", "No quorum: 1 of 3 nodes reachable understudy@1 cannot reach understudy@2 and understudy@3",
 		changes{dead(2, 3), leaderless, shovelDown}},
 	{"node-silent", "", changes{dead(2), func(f *Facts) { f.Accepted = []string{api.ProblemNodeSilent} }}},
@@ -375,6 +376,7 @@ var states = append(placementStates, []state{
 		f.Unhonoured = []Unhonoured{{Key: "log.syslog", Text: "log.syslog is not supported"}}
 	}}},
 	{"rabbitmq-config", "Apply the remedies. Then", changes{func(f *Facts) { f.Unhonoured = []Unhonoured{{Text: "it is ignored"}} }}},
+	{"second-cluster!", "node at b:1 has", changes{func(f *Facts) { f.Claimant, f.Incomplete = "b:1", "it is called" }}},
 	{"node-alone!", "because it has no peers", changes{func(f *Facts) { f.Incomplete = "it has no peers" }}},
 	{"lost-tail-file", "/data/lost-tail-x.jsonl", changes{func(f *Facts) { f.LostTails = []string{"/data/lost-tail-x.jsonl"} }}},
 	{"fenced", "Cluster new was promoted", changes{fenced, standbyGone, shovelDown, policy(-1, false)}},

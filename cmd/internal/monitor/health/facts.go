@@ -89,6 +89,8 @@ type Cluster struct {
 	NotReady string // why this node is not ready; empty if it is
 	// Incomplete says why this node lacks the peers that it should have; empty if it has them.
 	Incomplete string
+	Claimant   string // the peer address of a node of another cluster, which has this node's address as a member; or ""
+	Founding   bool   // the cluster is new, and waits for all its first members
 	Standby    bool
 	Fence      core.Fence // the system group's fence
 	Members    []Member   // with this node, unless it has been removed or has not joined yet

@@ -47,7 +47,7 @@ func (c *Cluster) Service() api.Status {
 	s.Quorum.Tolerates = broken.Connected(running) - majority(s.Quorum.Voters)
 	c.weaken(&s, broken)
 	switch {
-	case strings.Contains(s.Reason, transport.OlderRelease): // that says why there is no quorum
+	case strings.Contains(s.Reason, transport.OlderRelease), c.Founding: // that says why there is no quorum
 	case !s.Ready && !c.excluded() && c.quorumLost():
 		s.Reason = fmt.Sprintf("no quorum: %d of %d nodes reachable", s.Quorum.Reachable, s.Quorum.Voters)
 	case !s.Ready:
@@ -185,6 +185,20 @@ func excludedNodes(f *Facts) (found []api.Problem) {
 	return found
 }
 
+// secondCluster reports a cluster that was founded on emptied volumes while the nodes with the data were away.
+func secondCluster(f *Facts) []api.Problem {
+	if f.Claimant == "" || f.role() != api.RolePrimary {
+		return nil
+	}
+	return []api.Problem{{
+		ID: api.ProblemSecondCluster, Severity: api.Critical, Node: f.name(),
+		What: "Another cluster has a member at the address of " + f.name(),
+		Why:  "The node at " + f.Claimant + " has that cluster's data, and is refused. This cluster may have begun on emptied volumes.",
+		Remedy: `Keep every data directory until "understudy queues list" at each cluster shows which has the messages. To return to ` +
+			"the other cluster, move this one's messages, and restart its nodes with empty directories. Otherwise stop the other's nodes.",
+	}}
+}
+
 func unreachableNodes(f *Facts) (found []api.Problem) {
 	for _, m := range f.in(api.NodeUnreachable) {
 		if f.excluded() || f.heardByOthers(m.ID) {
@@ -267,8 +281,15 @@ func leaderlessGroups(f *Facts) []api.Problem {
 	if unlocated != nil {
 		p.Remedy += " " + f.discardRemedy(unlocated, absent)
 	}
-	if f.quorumLost() {
-		p.Nodes = voters(f.in(api.NodeUnreachable, api.NodeExcluded))
+	switch missing := voters(f.in(api.NodeUnreachable, api.NodeExcluded)); {
+	case f.Founding && len(missing) > 0:
+		p.Nodes = missing
+		p.What = "The cluster has not formed: it waits for " + list(missing)
+		p.Why = f.name() + " is empty, and a node that does not answer may have the data of an existing cluster."
+		p.Remedy = "Start those nodes, or repair the network. To begin without them, remove them from the setting cluster, and " +
+			"restart the others with empty data directories."
+	case f.quorumLost():
+		p.Nodes = missing
 		p.What = fmt.Sprintf("No quorum: %d of %d nodes reachable", f.Service().Quorum.Reachable, f.voterCount())
 		p.Why = fmt.Sprintf("%s cannot reach %s, so it cannot commit anything.", f.name(), list(p.Nodes))
 		p.Remedy = "Start those nodes, or repair the network. If they are permanently lost, promote a standby, or stop this node and run: understudy recover --data DIR --force-new-cluster"

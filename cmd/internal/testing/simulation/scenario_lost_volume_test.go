@@ -114,6 +114,60 @@ func TestAnEmptiedMajorityFoundsNothingEvenWhileTheSurvivorIsStopped(t *testing.
 	})
 }
 
+func TestAnEmptiedMajorityWaitsForALateNodeWithTheData(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		s := w.AddSite("a", 3)
+		s.Start()
+		s.awaitOneCluster()
+		s.Nodes[2].storeWork(3)
+		for _, n := range s.Nodes {
+			n.Kill()
+		}
+		original := s.Nodes[1].disk
+		for _, n := range s.Nodes[:2] {
+			n.replaceDisk()
+			n.Start()
+		}
+		time.Sleep(10 * time.Minute)
+		for _, n := range s.Nodes[:2] {
+			w.Must("the empty node waits", n.shows("/health/ready", false, "node 3 has not"))
+		}
+		s.Nodes[1].Kill()
+		s.Nodes[1].disk = original
+		s.Start()
+		s.awaitOneCluster()
+		s.Nodes[0].awaitWork(3)
+	})
+}
+
+func TestAFirstNodeThatHasFoundedAgainDoesNotStayBesideItsCluster(t *testing.T) {
+	runCases(t, map[string]bool{"without messages": false, "with messages": true}, func(w *World, hasMessages bool) {
+		s := formations["grown"](w)
+		s.Start()
+		s.awaitOneCluster()
+		first := s.Nodes[0]
+		first.storeWork(3)
+		for _, n := range s.Nodes[1:] {
+			n.Stop()
+		}
+		first.restartEmpty()
+		w.Await("the first node founds a cluster", func() error { return first.shows("/health/ready", true) })
+		if hasMessages {
+			first.storeWork(1)
+		}
+		s.Start()
+		if hasMessages {
+			first.awaitText("/api/problems", api.ProblemSecondCluster)
+			w.Must("the node takes no further clients", first.shows("/health/ready", false))
+			first.awaitWork(1)
+			first.restartEmpty()
+		}
+		s.served.Clear()
+		s.awaitOneCluster()
+		first.awaitWork(3)
+	})
+}
+
 func TestAGroupWhoseOnlyReplicaWasOnAnEmptiedVolumeIsReported(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		s := startSiteOfGroups(w, 3, 1)
