@@ -21,7 +21,7 @@ TIER = all
 RUNTESTS = $(GO) run ./cmd/internal/testing/runtests $(TIER) -vet=off -ldflags='-s -w' -parallel 4
 
 # Compilers, linters and tests spend a quarter of their time on garbage collection at the default GOGC.
-build test rest quick check lint lint-go lint-modules macos planted race fuzz simulate replay prerelease: export GOGC ?= 400
+build test rest quick check lint lint-go lint-modules macos planted mutate race fuzz simulate replay prerelease: export GOGC ?= 400
 
 # A profile guides the compiler (make profile), which then compiles every package a second time.
 # make build and make test save that time; make run and make test also omit debug information. The long targets with real processes
@@ -40,7 +40,7 @@ run demo trace: export GOFLAGS := $(EVERYDAY_GOFLAGS)
 
 # Tests run with the costly assertions of internal/invariant. A later -tags replaces this one, so it must repeat the tag.
 # Pebble has a tag named invariants, which would slow it down.
-test rest unit quick check lint lint-go lint-modules device planted runner: export GOFLAGS := $(EVERYDAY_GOFLAGS) -tags=assertions
+test rest unit quick check lint lint-go lint-modules device planted mutate runner: export GOFLAGS := $(EVERYDAY_GOFLAGS) -tags=assertions
 simulate replay: export GOFLAGS := $(QUICK_GOFLAGS) -tags=assertions
 
 # Both tiers keep temporary files in memory if 8 GB are free and programs may run from there. Tests share one disk, so one
@@ -50,7 +50,7 @@ DISK_TMPDIR := $(or $(DISK_TMPDIR),$(TMPDIR),/tmp)
 MEMORY_TMPDIR = $(shell [ "$$(df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 { print $$4 }')" -gt 8000000 ] 2>/dev/null && \
   ! grep -qs ' /dev/shm .*noexec' /proc/mounts && echo /dev/shm)
 export DISK_TMPDIR
-test rest: export TMPDIR := $(or $(TMPDIR),$(MEMORY_TMPDIR),/tmp)
+test rest mutate: export TMPDIR := $(or $(TMPDIR),$(MEMORY_TMPDIR),/tmp)
 
 # Tests use a binary without cgo, as releases do. That also saves compiling C. Only the race detector needs cgo.
 export CGO_ENABLED ?= 0
@@ -296,6 +296,11 @@ prerelease: ## run every test on the last commit, and continue after a failure; 
 .PHONY: planted
 planted: ## check that the tests find the bugs of cmd/internal/testing/planted/bugs.yaml; ONLY=bugs
 	@GO=$(GO) $(GO) run ./cmd/internal/testing/planted $(ONLY)
+
+.PHONY: mutate
+mutate: ## list the small bugs in changed safety code that its package's tests miss; SINCE=commit (default main) SAMPLE=n SEED=n ONLY=paths FLAGS=
+	@GO=$(GO) $(GO) run ./cmd/internal/testing/mutate -since='$(or $(SINCE),main)' -sample=$(or $(SAMPLE),0) -seed=$(or $(SEED),1) \
+	  $(FLAGS) $(ONLY)
 
 # Like the release that it is compared with, this binary is built without the compiler's profile.
 .PHONY: cost

@@ -5,12 +5,17 @@ import (
 	_ "embed"
 	"encoding/json"
 	"fmt"
+	"go/parser"
+	"go/token"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
+
+	"golang.org/x/tools/go/packages"
 
 	"github.com/understudy-mq/understudy/cmd/internal/testing/toolchain"
 )
@@ -25,58 +30,81 @@ var runtimeSource string
 
 // Set is the mutants of one checkout.
 type Set struct {
-	List  []Mutant
-	Files map[string]string // the overlay's texts, by path below the root
-	root  string
+	List    []Mutant
+	Files   map[string]string // the overlay's texts, by path below the root
+	root    string
+	texts   map[string]string // the original texts
+	imports map[string]edit   // what makes each file import package mutant
 }
 
 // New returns an empty set for the checkout at root.
 func New(root string) *Set {
-	return &Set{root: root, Files: map[string]string{runtimeDir + "/mutant.go": runtimeSource}}
+	return &Set{root: root, texts: map[string]string{}, imports: map[string]edit{}}
 }
 
-// Add adds mutants to the files that match a glob, except test files. It changes only the functions
-// whose names mutates accepts.
-func (s *Set) Add(glob string, mutates func(function string) bool, kinds Kind) error {
-	paths, err := filepath.Glob(filepath.Join(s.root, glob))
+// AddPackages lists the mutants in the wanted lines of the packages in dirs, without their tests. The packages must compile.
+func (s *Set) AddPackages(dirs []string, kinds Kind, wanted func(file string, line int) bool) error {
+	var patterns []string
+	for _, dir := range dirs {
+		patterns = append(patterns, "./"+dir)
+	}
+	loaded, err := packages.Load(&packages.Config{Dir: s.root, Mode: packages.LoadSyntax | packages.NeedModule}, patterns...)
 	if err != nil {
 		return err
 	}
-	for _, path := range paths {
-		if strings.HasSuffix(path, "_test.go") {
-			continue
+	slices.SortFunc(loaded, func(a, b *packages.Package) int { return strings.Compare(a.ID, b.ID) })
+	for _, p := range loaded {
+		if len(p.Errors) > 0 {
+			return p.Errors[0]
 		}
-		text, err := os.ReadFile(path)
-		if err != nil {
-			return err
-		}
-		name := strings.TrimPrefix(path, s.root+"/")
-		if s.Files[name], err = s.rewrite(name, string(text), mutates, kinds); err != nil {
-			return err
+		for _, file := range p.Syntax {
+			positions := p.Fset.File(file.Pos())
+			name := strings.TrimPrefix(positions.Name(), p.Module.Dir+"/")
+			if err := s.read(name); err != nil {
+				return err
+			}
+			finder{set: s, kinds: kinds, wanted: wanted, name: name, file: positions, info: p.TypesInfo, pkg: p.Types}.search(file)
 		}
 	}
 	return nil
 }
 
-// AddStateMachine adds mutants to all packages that count the state machine's steps.
+func (s *Set) read(name string) error {
+	text, err := os.ReadFile(filepath.Join(s.root, name))
+	s.texts[name] = string(text)
+	return err
+}
+
+// AddStateMachine lists the mutants of all packages that count the state machine's steps. It needs no
+// types, so that it also works on the code of a release.
 func (s *Set) AddStateMachine(kinds Kind) error {
 	for _, dir := range []string{"core", "core/internal/route", "core/pattern", "core/selector"} {
-		if err := s.Add(dir+"/*.go", func(string) bool { return true }, kinds); err != nil {
-			return err
+		names, _ := fs.Glob(os.DirFS(s.root), dir+"/*.go") // the pattern is valid
+		for _, name := range slices.DeleteFunc(names, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
+			if err := s.read(name); err != nil {
+				return err
+			}
+			files := token.NewFileSet()
+			file, err := parser.ParseFile(files, name, s.texts[name], parser.SkipObjectResolution)
+			if err != nil {
+				return err
+			}
+			finder{set: s, kinds: kinds, name: name, file: files.File(file.Pos())}.search(file)
 		}
 	}
 	return nil
 }
 
-// Within returns a set to Build that changes only the packages in dirs, so that the others need no compiling.
-func (s *Set) Within(dirs []string) *Set {
-	part := New(s.root)
-	for name, text := range s.Files {
-		if slices.Contains(dirs, filepath.Dir(name)) {
-			part.Files[name] = text
-		}
+// Plant sets Files to the texts that have the chosen mutants, and no others.
+func (s *Set) Plant(chosen []Mutant) {
+	edits := map[string][]edit{}
+	for _, m := range chosen {
+		edits[m.File] = append(edits[m.File], m.edits...)
 	}
-	return part
+	s.Files = map[string]string{runtimeDir + "/mutant.go": runtimeSource}
+	for name, list := range edits {
+		s.Files[name] = rewrite(s.texts[name], append(list, s.imports[name]))
+	}
 }
 
 // Binary is the test binary of a package, with mutants.
@@ -111,20 +139,34 @@ func (s *Set) Build(dir, scratch string) (*Binary, error) {
 	return b, err
 }
 
-// Run runs one test with further environment variables. It returns an error if the test fails or
-// takes too long.
-func (b *Binary) Run(test string, timeout time.Duration, env ...string) (output []byte, err error) {
+// Result describes a run of tests.
+type Result struct {
+	Output    []byte
+	Wall, CPU time.Duration
+	Killed    bool // it has reached a limit
+}
+
+// Run runs tests in one process, with further environment variables. It returns an error if a test
+// fails, or the process reaches a limit. On a busy host, only the one on processor time can be tight.
+func (b *Binary) Run(tests []string, wall, cpu time.Duration, env ...string) (Result, error) {
 	temporary, err := os.MkdirTemp("", "mutant") // a test that is killed leaves its files behind
 	if err != nil {
-		return nil, err
+		return Result{}, err
 	}
 	defer os.RemoveAll(temporary)
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), wall)
 	defer cancel()
-	run := exec.CommandContext(ctx, b.path, "-test.failfast", fmt.Sprint("-test.short=", b.Short), "-test.run=^"+test+"$")
+	run := exec.CommandContext(ctx, "sh", "-c", fmt.Sprintf(`ulimit -t %d && exec "$0" "$@"`, cpu/time.Second+1), b.path,
+		"-test.failfast", "-test.parallel=4", fmt.Sprint("-test.short=", b.Short), "-test.run=^("+strings.Join(tests, "|")+")$")
 	run.Dir = b.dir
 	run.Env = append(os.Environ(), "TMPDIR="+temporary, "RAPID_NOFAILFILE=true", "RAPID_SHRINKTIME=0s")
 	run.Env = append(run.Env, env...)
 	run.WaitDelay = time.Second
-	return run.CombinedOutput()
+	began := time.Now()
+	out, err := run.CombinedOutput()
+	state := run.ProcessState
+	if state == nil {
+		return Result{}, err
+	}
+	return Result{out, time.Since(began), state.UserTime() + state.SystemTime(), !state.Exited()}, err
 }

@@ -1,29 +1,35 @@
 package main
 
 import (
+	"cmp"
+	"encoding/json"
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/testing/mutants"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/mutants/mutant"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/toolchain"
 )
 
 var (
+	since   = flag.String("since", "main", "mutate the safety code that differs from this commit")
 	only    = flag.String("only", "", "a regular expression that selects mutants by their printed text")
 	tests   = flag.String("tests", "", "a regular expression that selects tests")
 	sample  = flag.Int("sample", 0, "the number of mutants to choose at random; 0 is all")
 	seed    = flag.Uint64("seed", 1, "the random seed of the sample")
-	effort  = flag.Duration("effort", time.Minute, "the time that one package's tests may spend on one mutant")
+	effort  = flag.Duration("effort", time.Minute, "the processor time that the tests may spend on one mutant")
 	again   = flag.String("again", "", "a file with the output of an earlier run, whose survivors to select")
-	short   = flag.Bool("short", true, "run the tests with -short, as make test does")
-	own     = flag.Bool("own", false, "run only the tests of each mutant's own package")
-	reach   = flag.Bool("reach", false, "only list the mutants that no test reaches, which runs each test once")
-	charges = flag.Bool("charges", false, "mutate the state machine's charges of steps instead of the conditions of targets.txt")
+	short   = flag.Bool("short", true, "run only the tests of make test, with -short")
+	list    = flag.Bool("list", false, "only print the chosen mutants")
+	charges = flag.Bool("charges", false, "mutate all of the state machine's charges of steps instead of a change")
 )
 
 func main() {
@@ -35,34 +41,55 @@ func main() {
 }
 
 func run() error {
-	load := safetyMutants
-	if *charges {
-		load = chargeMutants
-	}
-	set, testersOf, err := load(".")
-	if err != nil {
+	set := mutants.New(".")
+	if err := find(set); err != nil {
 		return err
+	}
+	if len(set.List) >= len(mutant.Reached) {
+		return fmt.Errorf("mutant.Reached is too short for %d mutants", len(set.List))
 	}
 	chosen, err := choose(set.List)
 	if err != nil {
 		return err
 	}
-	var suspects []*suspect
+	byDir := map[string][]mutants.Mutant{}
 	for _, m := range chosen {
-		dirs := testersOf(m)
-		if *own {
-			dirs = dirs[:1]
+		dir := path.Dir(m.File)
+		if *charges {
+			dir = "core" // it replays the releases' logs
 		}
-		suspects = append(suspects, &suspect{Mutant: m, testers: dirs})
+		byDir[dir] = append(byDir[dir], m)
+		if *list {
+			fmt.Println(m)
+		}
 	}
-	if err := tryAll(set, suspects); err != nil {
-		return err
+	if *list {
+		return nil
 	}
-	fmt.Println("in all:", score(suspects))
-	return nil
+	noticed, err := tryAll(set, byDir)
+	if err == nil {
+		fmt.Printf("in all: the tests notice %d of %d mutants\n", noticed, len(chosen))
+	}
+	return err
 }
 
-// choose returns the mutants that the flags select, in the order of the source.
+// find lists the mutants of the change.
+func find(set *mutants.Set) error {
+	if *charges {
+		return set.AddStateMachine(mutants.Charges)
+	}
+	changed, err := readChange(*since, flag.Args())
+	if err != nil || len(changed) == 0 {
+		return err
+	}
+	dirs := map[string]bool{}
+	for file := range changed {
+		dirs[path.Dir(file)] = true
+	}
+	return set.AddPackages(slices.Collect(maps.Keys(dirs)), ^mutants.Charges, changed.has)
+}
+
+// choose returns the mutants that the flags select, in the order of their files and lines.
 func choose(all []mutants.Mutant) ([]mutants.Mutant, error) {
 	selected, err := regexp.Compile(*only)
 	if err != nil {
@@ -82,6 +109,17 @@ func choose(all []mutants.Mutant) ([]mutants.Mutant, error) {
 		rand.New(rand.NewPCG(*seed, 0)).Shuffle(len(chosen), func(i, j int) { chosen[i], chosen[j] = chosen[j], chosen[i] })
 		chosen = chosen[:*sample]
 	}
-	slices.SortFunc(chosen, func(a, b mutants.Mutant) int { return a.ID - b.ID })
+	slices.SortFunc(chosen, func(a, b mutants.Mutant) int {
+		return cmp.Or(strings.Compare(a.File, b.File), a.Line-b.Line, a.ID-b.ID)
+	})
 	return chosen, nil
+}
+
+// shortTier returns the names of the tests of make test, by directory.
+func shortTier() (tier map[string][]string, err error) {
+	out, err := toolchain.Output(toolchain.Go(), "run", "./cmd/internal/testing/runtests", "list")
+	if err == nil {
+		err = json.Unmarshal([]byte(out), &tier)
+	}
+	return tier, err
 }

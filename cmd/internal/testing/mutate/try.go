@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -17,142 +16,138 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/mutants/mutant"
 )
 
-// suspect is a chosen mutant, and its result so far.
-type suspect struct {
-	mutants.Mutant
-	testers         []string // the packages whose tests have yet to run
-	reaching, tried int      // numbers of tests
-	noticed         bool
-}
+// oneProcessor keeps idle threads from spinning while a test's goroutines take turns.
+const oneProcessor = "GOMAXPROCS=1"
 
-// tryAll tries each suspect in its next package, until none is left. A further package is thus compiled
-// only for survivors, and once for those of all packages.
-func tryAll(set *mutants.Set, suspects []*suspect) error {
-	for {
-		byTester := map[string][]*suspect{}
-		for _, s := range suspects {
-			if !s.noticed && len(s.testers) > 0 {
-				byTester[s.testers[0]] = append(byTester[s.testers[0]], s)
-				s.testers = s.testers[1:]
-			}
-		}
-		if len(byTester) == 0 {
-			return nil
-		}
-		for _, dir := range slices.Sorted(maps.Keys(byTester)) {
-			if err := tryPackage(set, dir, byTester[dir]); err != nil {
-				return err
-			}
-		}
+// tryAll tries the mutants with the tests of their directories. It prints the survivors, and counts the others.
+func tryAll(set *mutants.Set, byDir map[string][]mutants.Mutant) (noticed int, err error) {
+	tier, err := shortTier()
+	if err != nil {
+		return 0, err
 	}
+	for _, dir := range slices.Sorted(maps.Keys(byDir)) {
+		set.Plant(byDir[dir])
+		n, err := tryPackage(set, dir, byDir[dir], tier[dir])
+		if err != nil {
+			return 0, err
+		}
+		fmt.Printf("%s: the tests notice %d of %d mutants\n", dir, n, len(byDir[dir]))
+		noticed += n
+	}
+	return noticed, nil
 }
 
-// tryPackage runs the tests in dir, and prints each survivor that has no further package.
-func tryPackage(set *mutants.Set, dir string, suspects []*suspect) error {
+func tryPackage(set *mutants.Set, dir string, planted []mutants.Mutant, names []string) (noticed int, err error) {
 	scratch, err := os.MkdirTemp("", "mutate")
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer os.RemoveAll(scratch)
-	var mutated []string
-	for _, s := range suspects {
-		mutated = append(mutated, path.Dir(s.File))
-	}
-	binary := &mutants.Binary{}
-	if files, _ := filepath.Glob(dir + "/*_test.go"); len(files) > 0 {
-		if binary, err = set.Within(mutated).Build(dir, scratch); err != nil {
-			return err
+	t := trial{reaching: map[int][]passedTest{}, successes: map[success]bool{}}
+	if len(names) > 0 {
+		if t.binary, err = set.Build(dir, scratch); err != nil {
+			return 0, err
+		}
+		t.binary.Short = *short
+		if !*short {
+			names = t.binary.Tests
 		}
 	}
-	binary.Short = *short
-	reaching, err := survey(binary, filepath.Join(scratch, "reached"))
-	if err != nil {
-		return err
+	if err := t.survey(names, filepath.Join(scratch, "reached")); err != nil {
+		return 0, err
 	}
-	successes := map[success]bool{}
-	for _, s := range suspects {
-		s.try(binary, reaching[s.ID], successes)
-		if !s.noticed && len(s.testers) == 0 {
-			fmt.Printf("%v: survives %d of the %d tests that reach it\n", s.Mutant, s.tried, s.reaching)
+	for _, m := range planted {
+		if t.notices(m) {
+			noticed++
 		}
 	}
-	fmt.Printf("%s: %s\n", dir, score(suspects))
-	return nil
+	return noticed, nil
 }
 
-func score(suspects []*suspect) string {
-	verb := "notice"
-	if *reach {
-		verb = "reach"
-	}
-	noticed := slices.DeleteFunc(slices.Clone(suspects), func(s *suspect) bool { return !s.noticed })
-	return fmt.Sprintf("the tests %s %d of %d mutants", verb, len(noticed), len(suspects))
+// trial tries the mutants of one test binary.
+type trial struct {
+	binary    *mutants.Binary
+	reaching  map[int][]passedTest // by mutant
+	successes map[success]bool
 }
 
 // passedTest is a test that has passed without a mutant.
 type passedTest struct {
-	name string
-	took time.Duration
-}
-
-// survey runs each test without a mutant, and returns the tests that reach each mutant.
-func survey(binary *mutants.Binary, file string) (map[int][]passedTest, error) {
-	reaching := map[int][]passedTest{}
-	selected := regexp.MustCompile(*tests)
-	for _, name := range binary.Tests {
-		if !selected.MatchString(name) {
-			continue
-		}
-		if err := os.WriteFile(file, nil, 0o600); err != nil {
-			return nil, err
-		}
-		began := time.Now()
-		if out, err := binary.Run(name, max(*effort, time.Minute), mutant.ReachedVariable+"="+file); err != nil {
-			fmt.Printf("%s is left out, because it fails or takes too long without a mutant\n%s", name, out)
-			continue
-		}
-		test := passedTest{name, time.Since(began)}
-		reached, err := os.ReadFile(file)
-		if err != nil {
-			return nil, err
-		}
-		for word := range strings.FieldsSeq(string(reached)) {
-			id, _ := strconv.Atoi(word) // package mutant writes only numbers
-			reaching[id] = append(reaching[id], test)
-		}
-	}
-	return reaching, nil
+	name      string
+	wall, cpu time.Duration
 }
 
 // success says that a test has noticed a mutant of a file.
 type success struct{ test, file string }
 
-// try runs tests with the mutant until one fails. It begins with the quick ones, and favours those that have had a
-// success in the mutant's file.
-func (s *suspect) try(binary *mutants.Binary, list []passedTest, successes map[success]bool) {
-	s.reaching += len(list)
-	s.noticed = *reach && len(list) > 0
-	cost := func(test passedTest) time.Duration {
-		if successes[success{test.name, s.File}] {
-			return test.took / 10
-		}
-		return test.took
+// survey runs each test without a mutant, and records which mutants would have changed a value in it.
+func (t *trial) survey(names []string, file string) error {
+	selected, err := regexp.Compile(*tests)
+	if err != nil {
+		return err
 	}
-	slices.SortFunc(list, func(a, b passedTest) int { return cmp.Compare(cost(a), cost(b)) })
-	began := time.Now()
-	for _, test := range list {
-		if s.noticed || time.Since(began)+test.took > *effort {
+	for _, name := range names {
+		if !selected.MatchString(name) {
 			continue
 		}
-		started, timeout := time.Now(), 3*time.Second+10*test.took
-		_, err := binary.Run(test.name, timeout, fmt.Sprint(mutant.ActiveVariable, "=", s.ID))
-		if err != nil && time.Since(started) >= timeout { // on a busy host, that may not be the mutant's doing
-			fmt.Printf("%v: noticed because %s takes too long\n", s.Mutant, test.name)
+		if err := os.WriteFile(file, nil, 0o600); err != nil {
+			return err
 		}
-		s.tried++
+		result, err := t.binary.Run([]string{name}, 5*time.Minute, max(*effort, time.Minute), oneProcessor, mutant.ReachedVariable+"="+file)
 		if err != nil {
-			s.noticed = true
-			successes[success{test.name, s.File}] = true
+			fmt.Printf("%s is left out, because it fails or takes too long without a mutant\n%s", name, result.Output)
+			continue
+		}
+		reached, err := os.ReadFile(file)
+		if err != nil {
+			return err
+		}
+		for word := range strings.FieldsSeq(string(reached)) {
+			id, _ := strconv.Atoi(word) // package mutant writes only numbers
+			t.reaching[id] = append(t.reaching[id], passedTest{name, result.Wall, result.CPU})
 		}
 	}
+	return nil
+}
+
+var failedTest = regexp.MustCompile(`--- FAIL: (\w+)`)
+
+// notices runs tests with a mutant until one fails, and prints a survivor. It begins with the quick tests, and favours those that
+// have had a success in the mutant's file. Each process runs twice as many as the one before.
+func (t *trial) notices(m mutants.Mutant) bool {
+	cost := func(test passedTest) time.Duration {
+		if t.successes[success{test.name, m.File}] {
+			return test.cpu / 10
+		}
+		return test.cpu
+	}
+	var affordable []passedTest
+	left := *effort
+	for _, test := range slices.SortedFunc(slices.Values(t.reaching[m.ID]), func(a, b passedTest) int { return cmp.Compare(cost(a), cost(b)) }) {
+		if test.cpu <= left {
+			affordable = append(affordable, test)
+			left -= test.cpu
+		}
+	}
+	for from := 0; from < len(affordable); from = 2*from + 1 {
+		var names []string
+		wall, cpu := 5*time.Second, time.Second
+		for _, test := range affordable[from:min(2*from+1, len(affordable))] {
+			names = append(names, test.name)
+			wall += 20 * test.wall
+			cpu += 4 * test.cpu
+		}
+		result, err := t.binary.Run(names, wall, cpu, oneProcessor, fmt.Sprint(mutant.ActiveVariable, "=", m.ID))
+		if result.Killed { // on a busy host, that may not be the mutant's doing
+			fmt.Printf("%v: noticed because a test takes too long\n", m)
+		}
+		if match := failedTest.FindSubmatch(result.Output); match != nil {
+			t.successes[success{string(match[1]), m.File}] = true
+		}
+		if err != nil {
+			return true
+		}
+	}
+	fmt.Printf("%v: survives %d of the %d tests that reach it\n", m, len(affordable), len(t.reaching[m.ID]))
+	return false
 }

@@ -55,7 +55,7 @@ func record(version string) error {
 	for _, test := range binary.Tests {
 		path := filepath.Join(scratch, test+".entries")
 		if _, err := os.Stat(path); (err != nil && test != chooser) || slices.Contains(scripted, test) {
-			_, _ = binary.Run(test, 10*time.Second, "COLLECT="+path) // a test that ends early leaves shorter logs
+			_, _ = binary.Run([]string{test}, 10*time.Second, time.Hour, "COLLECT="+path) // a test that ends early leaves shorter logs
 		}
 	}
 	charges := map[int]string{}
@@ -66,8 +66,9 @@ func record(version string) error {
 	}
 	encoded, _ := json.Marshal(charges) // strings always encode
 	recording := filepath.Join(root, "core/testdata/releases", version+".gob.zst")
-	out, err := binary.Run(chooser, 10*time.Minute, "COLLECTED="+scratch, "CHARGES="+string(encoded), "RECORDING="+recording)
-	fmt.Print(string(out))
+	result, err := binary.Run([]string{chooser}, 10*time.Minute, time.Hour,
+		"COLLECTED="+scratch, "CHARGES="+string(encoded), "RECORDING="+recording)
+	fmt.Print(string(result.Output))
 	return err
 }
 
@@ -95,6 +96,7 @@ func instrument(version, source string) (*mutants.Set, error) {
 	if err := set.AddStateMachine(mutants.Conditions | mutants.Charges); err != nil {
 		return nil, err
 	}
+	set.Plant(set.List)
 	const file = "core/machine.go"
 	set.Files[file] = strings.Replace(set.Files[file], "func (m *Machine) Apply(", "func (m *Machine) applyUncollected(", 1)
 	added := []string{"core/release_log_test.go", additions + "collect_test.go", additions + "choose_test.go"}

@@ -3,7 +3,8 @@
 //
 //	runtests short|rest|all [FLAGS OF GO TEST] -- PACKAGES
 //
-// The tier "rest" has the tests that rest.txt lists, and "short" has all others.
+// The tier "rest" has the tests that rest.txt lists, and "short" has all others. `runtests list` prints
+// the names of the short tier's tests as JSON, by directory.
 //
 // Guarantees: it exits with 0 only if every test of the tier ran and passed, and no line of rest.txt is stale.
 //

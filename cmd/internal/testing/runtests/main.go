@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -19,8 +20,9 @@ func main() {
 
 func run(args []string) error {
 	divider := slices.Index(args, "--")
-	if divider < 1 {
-		return errors.New("usage: runtests TIER [FLAGS] -- PACKAGES")
+	listing := slices.Equal(args, []string{"list"})
+	if divider < 1 && !listing {
+		return errors.New("usage: runtests TIER [FLAGS] -- PACKAGES, or runtests list")
 	}
 	existing, err := readInventory()
 	if err != nil {
@@ -29,6 +31,9 @@ func run(args []string) error {
 	r, err := parseRest(restText, existing)
 	if err != nil {
 		return err
+	}
+	if listing {
+		return json.NewEncoder(os.Stdout).Encode(r.short(existing))
 	}
 	var dirs []string
 	for _, name := range args[divider+1:] {

@@ -88,6 +88,15 @@ func (r rest) names(dirs []string) (names []string) {
 	return names
 }
 
+// short returns the tests of the short tier.
+func (r rest) short(existing inventory) inventory {
+	short := inventory{}
+	for dir, tests := range existing {
+		short[dir] = slices.DeleteFunc(slices.Clone(tests), func(test string) bool { return r.whole[dir] || slices.Contains(r.tests[dir], test) })
+	}
+	return short
+}
+
 // selections returns the arguments of each `go test` that runs a tier's share of the given packages.
 func (r rest) selections(tier string, dirs []string) ([][]string, error) {
 	listed := "^(" + strings.Join(r.names(dirs), "|") + ")$"

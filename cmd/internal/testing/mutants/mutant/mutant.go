@@ -65,3 +65,26 @@ func Charge(id, steps int) int {
 	}
 	return steps
 }
+
+// Skip returns false. Mutant id makes it true.
+func Skip(id int) bool { return reach(id) }
+
+// Field returns value. Mutant id makes it other.
+func Field[T comparable](id int, value, other T) T {
+	if value != other && reach(id) {
+		return other
+	}
+	return value
+}
+
+type number interface {
+	~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint | ~uint8 | ~uint16 | ~uint32 | ~uint64 | ~uintptr | ~float32 | ~float64
+}
+
+// Offset returns sum. Mutant id subtracts term from it.
+func Offset[T number](id int, sum T, term int) T {
+	if reach(id) {
+		return sum - T(term)
+	}
+	return sum
+}
