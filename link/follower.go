@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/invariant"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -203,6 +204,7 @@ func (f *follower) failed(ctx context.Context, status wire.Status, err error) {
 	f.round[f.at] = status
 	f.at = (f.at + 1) % len(f.shared.addresses)
 	f.tries++
+	invariant.Check(f.tries <= len(f.round), "a round over the primary's nodes has missed its end")
 	var stop halt
 	switch {
 	case errors.As(err, &stop):

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
 // These constants limit the entries that are forwarded to the standby's leader and not yet applied
@@ -85,6 +86,7 @@ func (p *pipeline) flush(ctx context.Context, a *answer) error {
 		return nil
 	}
 	held := p.held
+	invariant.Check(p.received.Load()+uint64(len(held)) == p.last.Index, "the forwarded entries have a gap or a repeat")
 	p.unapplied = append(p.unapplied, portion{p.last.Index, p.heldBytes})
 	p.bytes += p.heldBytes
 	p.held = nil
@@ -99,6 +101,8 @@ func (p *pipeline) flush(ctx context.Context, a *answer) error {
 		p.bytes -= p.unapplied[0].bytes
 		p.unapplied = p.unapplied[1:]
 	}
+	invariant.Check(needed <= p.last.Index, "the standby waits for an entry that it has not forwarded")
+	invariant.Check(len(p.unapplied) > 0 || p.bytes == 0, "the window counts entries that are applied")
 	return p.follower.settle(ctx, a, needed)
 }
 

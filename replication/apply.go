@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/understudy-mq/understudy/internal/invariant"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
@@ -201,6 +202,7 @@ func (a *applier) flush(responses *[]*pb.Message) {
 func (a *applier) release() {
 	a.mu.Lock()
 	a.held--
+	invariant.Check(a.held >= 0, "the log's responses can overtake a snapshot")
 	a.mu.Unlock()
 }
 
@@ -251,6 +253,10 @@ func (a *applier) apply(w *work, r *report) {
 	confs := w.confs
 	for _, e := range w.entries {
 		index, term := e.GetIndex(), e.GetTerm()
+		if invariant.Enabled {
+			applied, _ := a.machine.Applied()
+			invariant.Check(index == applied+1, "an entry is applied twice, or one is skipped")
+		}
 		var err error
 		if e.GetType() == pb.EntryNormal {
 			a.feed.before(index)

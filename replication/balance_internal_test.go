@@ -41,6 +41,7 @@ func TestBalancingTransfersTheGroupThatLocalClientsUseLeast(t *testing.T) {
 	for quiet := range uint64(5) {
 		for id, g := range n.groups.Load().byID {
 			if id != quiet { // the load shrinks each round, to check that earlier rounds do not count
+				g.submits.flying, g.submits.bytes = 1, int(100-quiet)
 				g.submits.applied([]batch{{commands: make([]byte, 100-quiet)}})
 			}
 		}

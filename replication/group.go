@@ -290,6 +290,7 @@ func (g *Group) turn() {
 			break
 		}
 	}
+	g.checkInvariants()
 	g.publish()
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"github.com/understudy-mq/understudy/internal/invariant"
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
@@ -182,6 +183,7 @@ func (g *Group) landed(seq uint64) {
 	if n == 0 {
 		return
 	}
+	invariant.Check(g.flight[n-1].seq == seq, "the group has applied a batch that this node has not sent")
 	g.submits.applied(g.flight[:n])
 	rest := copy(g.flight, g.flight[n:])
 	clear(g.flight[rest:])

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
 const (
@@ -271,6 +273,7 @@ func (s *submitter) applied(done []batch) {
 		}
 	}
 	s.flying -= len(done)
+	invariant.Check(s.flying >= 0 && s.bytes >= 0, "more was applied than was submitted")
 	s.room.Broadcast()
 }
 
@@ -278,6 +281,7 @@ func (s *submitter) applied(done []batch) {
 func (s *submitter) register(seq uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	invariant.Check(s.openN == 0 && len(s.sealed) == 0, "a new registration would submit the commands of a lost one")
 	s.err = nil
 	s.seq = seq
 }

@@ -3,6 +3,7 @@ package session
 import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
 // Dispatch passes the effects of an apply round to the endpoints. It is called from the group's
@@ -96,6 +97,10 @@ const runMin = 32
 func (g *group) gather(s *Session, list []Event) (n int) {
 	for n = 1; n < len(list) && list[n].Kind == core.EffectDelivered && list[n].Session == s.id && !list[n].Unsynced; {
 		n++
+	}
+	if invariant.Enabled {
+		invariant.Check(!list[0].Unsynced && len(s.unsynced) == 0, "a client gets an event that must wait for a sync")
+		invariant.Check(list[0].Session == s.id || entry.IsProvisional(list[0].Session), "a client gets another session's event")
 	}
 	if n >= runMin {
 		g.deliver(s)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/invariant"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -204,6 +205,7 @@ func (s *Session) endBurst() {
 // answerEarly answers all steps of the burst or none, and reports which.
 func (s *Session) answerEarly() bool {
 	e, g := s.early, s.group
+	invariant.Check(s.n == 0, "an early answer would overtake a command for the log")
 	steps := e.askedSteps()
 	g.mu.Lock()
 	id := s.id
@@ -318,6 +320,7 @@ func (s *Session) replyEarly(step earlyStep, preview *core.Preview) {
 	switch {
 	case step.silent:
 	case e.passed < e.needed:
+		invariant.Check(reply.Command == entry.KindChannelClose, "a step is answered before the earlier commands are applied")
 		e.closes = append(e.closes, awaitedClose{e.needed, reply})
 	default:
 		s.pending = append(s.pending, reply)
@@ -357,6 +360,7 @@ func (g *group) observe(s *Session, event *Event) (barrier bool) {
 		// A gate that has just begun to hold barriers lets this reply overtake them.
 		g.releaseCloses(s, func(c awaitedClose) bool { return c.reply.Channel == event.Channel })
 	case event.Command == entry.KindBarrier:
+		invariant.Check(event.Request > e.passed, "the barriers of a session have passed out of order")
 		e.passed = event.Request
 		e.holdings = core.Holdings(event.Count)
 		g.releaseCloses(s, func(c awaitedClose) bool { return c.barrier <= e.passed })

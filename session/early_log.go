@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/invariant"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
@@ -105,7 +106,8 @@ func (s *Session) encodeEarlier() {
 		s.awaitSession()
 		e.mu.Lock()
 	}
-	s.buf, s.n = e.appendRecords(s.buf, s.ref(0)) // the buffer was empty
+	invariant.Check(s.n == 0, "the records of early answers would follow later commands")
+	s.buf, s.n = e.appendRecords(s.buf, s.ref(0))
 	e.forgetRecords()
 	e.mu.Unlock()
 	for _, step := range e.askedSteps() {

@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/internal/tunnel"
 	"github.com/understudy-mq/understudy/amqp/sidecar/internal/state"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
+	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
 // carrier makes a connection carry a tunnel's session, and has the unanswered questions of its front end. Its unexported
@@ -118,6 +119,7 @@ func (x *carrier) remove(id uint64) *query {
 	delete(x.pending, id)
 	if q != nil && q.waits {
 		x.awaited--
+		invariant.Check(x.awaited >= 0, "a query was removed twice")
 	}
 	if q != nil && !q.sent {
 		x.unsent = slices.DeleteFunc(x.unsent, func(other *query) bool { return other == q })

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
 // Evidence shows that giving up a file loses nothing.
@@ -83,6 +85,7 @@ func (s Span) Overlaps(o Span) bool { return max(s.From, o.From) < min(s.To, o.T
 
 // Replaced holds if a file can have nothing that is needed and is missing from the other files.
 func Replaced(mayHave Span, missing []Span) Evidence {
+	invariant.Check(mayHave.From <= mayHave.To, "a file's span is reversed, and so overlaps nothing")
 	return fact(!slices.ContainsFunc(missing, mayHave.Overlaps), "it may have some of the missing data %v", missing)
 }
 
@@ -96,13 +99,15 @@ func Continued(loaded, applied uint64) Evidence {
 // Copied holds if each file at or below a path has a copy of the same size at or below another.
 func Copied(to string) Evidence {
 	return Evidence{func(fs vfs.FS, path string) error {
+		elsewhere := filepath.Clean(to) != filepath.Clean(path)
+		invariant.Check(elsewhere, "a file is taken for its own copy")
 		info, err := fs.Stat(path)
 		if err != nil {
 			return err
 		}
 		if !info.IsDir() {
 			other, err := fs.Stat(to)
-			return fact(err == nil && other.Size() == info.Size(), "%s is no copy of it", to).Check(fs, path)
+			return fact(elsewhere && err == nil && other.Size() == info.Size(), "%s is no copy of it", to).Check(fs, path)
 		}
 		names, err := fs.List(path)
 		if err != nil {
@@ -129,6 +134,9 @@ const answerLife = time.Minute
 
 // Answered holds if a complete copy with the entries up to index has just answered.
 func Answered(index uint64, answers ...Answer) Evidence {
+	for _, a := range answers {
+		invariant.Check(time.Since(a.Asked) >= 0, "an answer is from the future, and so counts for too long")
+	}
 	return Evidence{func(fs vfs.FS, path string) error {
 		counts := func(a Answer) bool { return a.Complete && a.Index >= index && time.Since(a.Asked) < answerLife }
 		return fact(slices.ContainsFunc(answers, counts), "no complete copy with entry %d has just answered", index).Check(fs, path)

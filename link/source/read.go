@@ -10,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/invariant"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
@@ -168,6 +169,7 @@ func writeEntries(
 	last, left := q.After.Position, answerBytes(q)
 	for len(entries) > 0 {
 		for _, e := range entries {
+			invariant.Check(e.Index == last.Index+1, "the entries for a standby have a gap or a repeat")
 			last = entry.Position{Index: e.Index, Term: e.Term, Hash: e.Hash}
 			item := wire.Item{Position: last, Data: e.Data}
 			if e.Printed {

@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/understudy-mq/understudy/internal/invariant"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -156,6 +157,7 @@ func (w *writer) finish(ops []op) error {
 func (w *writer) markDurable(ops []op) {
 	for i := range ops {
 		if g := ops[i].group; g != nil {
+			invariant.Check(g.written.truncated.index <= g.written.last.index, "a log is truncated beyond its end")
 			g.durable.Store(g.written.truncated.index)
 			continue
 		}

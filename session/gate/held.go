@@ -6,6 +6,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/invariant"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -42,6 +43,7 @@ func (g *group) dispatch(fx *core.Effects) {
 		g.gate.o.Dispatch(g.id, fx)
 		return
 	}
+	invariant.Check(len(g.fx.List) == 0, "released effects were never passed on")
 	at := g.applied()
 	if at.within(g.covered()) { // the standby has read from a node that is ahead of this one
 		g.release()
@@ -210,6 +212,7 @@ func (g *group) releaseEffects(covered position) {
 		}
 		clear(b.items[:n])
 		if b.items = b.items[n:]; len(b.items) == 0 {
+			b.checkEmpty()
 			delete(g.held, id)
 		}
 		if len(g.fx.List) >= passAbove {
@@ -219,6 +222,17 @@ func (g *group) releaseEffects(covered position) {
 	g.pass()
 	if cap(g.fx.List) > 4*passAbove {
 		g.fx.List = nil
+	}
+}
+
+// checkEmpty asserts that the counters have followed the effects, all of which are released. A count that is too low
+// would let a reply overtake the held confirms of its channel.
+func (b *heldEffects) checkEmpty() {
+	invariant.Check(b.results == 0, "the gate has miscounted the results of publishes")
+	if invariant.Enabled {
+		for _, n := range b.channels {
+			invariant.Check(n == 0, "the gate has miscounted a channel's effects")
+		}
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/invariant"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -108,6 +109,7 @@ func (s *Session) take(n int) {
 	}
 	s.taken += n
 	s.flushed = max(s.flushed, s.taken)
+	invariant.Check(s.flushed <= len(s.input), "the sidecar has read beyond a tunnel's input")
 	if s.taken < len(s.input)-s.taken {
 		return
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/internal/exact"
 	"github.com/understudy-mq/understudy/amqp/sidecar/internal/frames"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
+	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
 // chunkOverhead is about the memory of a chunk beyond its frames.
@@ -146,6 +147,11 @@ func (l *Ledger) flush() {
 }
 
 func (l *Ledger) keepRun(own []byte) {
+	kept := l.First
+	if n := len(l.chunks); n > 0 {
+		kept = l.chunks[n-1].end()
+	}
+	invariant.Check(kept+uint64(len(own)) == l.End, "the input log has a gap or a repeat")
 	l.chunks = append(l.chunks, chunk{l.End - uint64(len(own)), l.runMethods, own})
 	l.total.Add(int64(len(own) + chunkOverhead))
 	l.run = nil
@@ -186,6 +192,7 @@ func (l *Ledger) UnreadMethods() uint64 {
 
 // AppendFrom appends the frames from an offset on, until it has about limit bytes, and returns their end.
 func (l *Ledger) AppendFrom(to net.Buffers, offset, limit uint64) (_ net.Buffers, end uint64) {
+	invariant.Check(offset >= l.First, "a node needs input that the ledger has dropped")
 	end = offset
 	for _, x := range l.after(offset) {
 		if end-offset >= limit {

@@ -9,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/internal/exact"
 	"github.com/understudy-mq/understudy/amqp/sidecar/internal/frames"
 	"github.com/understudy-mq/understudy/amqp/sidecar/internal/ledger"
+	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
 // Phase is the state of a session at the cluster.
@@ -193,6 +194,9 @@ func (s *Session) Step(e Event, now time.Time) Actions {
 	if problem := s.brokenInvariant(); problem != "" {
 		panic(fmt.Sprintf("a session in the state %d/%d/%d has broken an invariant: %s", s.phase, s.app, s.input, problem))
 	}
+	if invariant.Enabled {
+		s.checkCounts()
+	}
 	return actions
 }
 
@@ -224,6 +228,22 @@ func (s *Session) brokenInvariant() string {
 		return "it holds memory after its end"
 	}
 	return ""
+}
+
+// checkCounts asserts what the receipts and the memory budget rest on.
+func (s *Session) checkCounts() {
+	o, m := &s.out, s.shared
+	queued := 0
+	for _, b := range o.queued {
+		queued += b.bytes
+	}
+	invariant.Check(o.bytes == queued, "a session has miscounted its output")
+	invariant.Check(o.writing || len(o.queued) == 0, "nobody writes the queued output")
+	invariant.Check(o.written <= o.taken.received && o.taken.received <= s.at.received, "a receipt covers output that has not arrived")
+	invariant.Check(s.phase == Linked || s.link.sent == 0, "input is sent without a link")
+	invariant.Check(min(m.Input.Load(), m.Output.Load(), m.claimed.Load()) >= 0, "memory was freed twice")
+	invariant.Check(min(m.Parting.Load(), m.consumers.Load(), m.released.Load(), m.Results.unreplicated.Load()) >= 0,
+		"a session has left a count twice")
 }
 
 func (s *Session) do(a Action) { s.actions.Do |= a }

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/internal/discard"
+	"github.com/understudy-mq/understudy/internal/invariant"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -180,6 +181,7 @@ func (d *Dir) CloneAll(names []string, path string) error {
 
 // Discard removes a tree atomically, so that Open never finds half of a log or a store.
 func (d *Dir) Discard(name string) error {
+	invariant.Check(filepath.IsLocal(name) && filepath.Clean(name) != ".", "a discard reaches beyond a part of the data directory")
 	return d.withoutCopy(name, func() error { return d.discard(name) })
 }
 

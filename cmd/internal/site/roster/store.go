@@ -107,6 +107,7 @@ func (s *Store) Change(ctx context.Context, edit func(*List)) error {
 		if err := s.set.ReadOnly(); err != nil {
 			return err
 		}
+		next.checkChange(&was.List)
 		next.Revision++
 		cmd := entry.Append(nil, &entry.Parameter{Name: core.ParameterSites, Value: next.encode()})
 		if err := s.set.Commit(ctx, groups.System, cmd, func() bool { return s.Await().Revision > was.Revision }); err != nil {

@@ -3,6 +3,8 @@ package roster
 import (
 	"cmp"
 	"slices"
+
+	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
 // Standbys cannot agree on anything once their primary is lost, so the primary names its successor beforehand.
@@ -48,6 +50,19 @@ func (l *List) Appoint(f Facts) {
 	}
 	if l.directsGates() {
 		l.Awaited = cmp.Or(l.Successor, best)
+	}
+}
+
+// checkChange asserts that one change of the list lets no two standbys be promoted.
+func (l *List) checkChange(before *List) {
+	invariant.Check(l.Successor == "" || l.index(l.Successor) >= 0, "the successor is not listed")
+	invariant.Check(l.Withdrawn == 0 || l.Successor != "", "a withdrawal waits for nobody")
+	if l.Withdrawn != 0 && before.Withdrawn == 0 && l.Successor == before.Successor {
+		invariant.Check(l.Withdrawn > before.Revision, "a revision that names the successor would acknowledge its withdrawal")
+	}
+	samePrimary := l.Primary == before.Primary && l.Generation == before.Generation
+	if samePrimary && before.Withdrawn == 0 && l.index(before.Successor) >= 0 {
+		invariant.Check(l.Successor == before.Successor, "the successor is replaced before it has given up its permission")
 	}
 }
 
