@@ -1,7 +1,7 @@
 package core
 
 import (
-	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -32,18 +32,20 @@ type remarks struct {
 
 func (t *remarks) side() (*sideRow, *int) { return &t.sideRow, &t.at }
 
-func (t *remarks) key(dst []byte) []byte { return keyOf(dst, tableRemarks, uint64(t.Vhost), t.Number) }
+func (t *remarks) key(dst []byte) []byte {
+	return codec.Key(dst, tableRemarks, uint64(t.Vhost), t.Number)
+}
 
-func (t *remarksRow) code(c *rowCoder) {
+func (t *remarksRow) code(c *codec.Coder) {
 	t.codeSide(c)
 	n := uint64(len(t.Said))
-	c.count(&n)
-	if !c.encoding {
+	c.Count(&n)
+	if !c.Encoding {
 		t.Said = make([]said, n)
 	}
 	for i := range t.Said {
-		c.u32(&t.Said[i].Queue)
-		c.bytes(&t.Said[i].Remarks)
+		c.U32(&t.Said[i].Queue)
+		c.Bytes(&t.Said[i].Remarks)
 	}
 	t.codeReleases(c)
 }
@@ -103,7 +105,7 @@ func (remarkTable) drop(m *Machine, v *vhost, number uint64) { v.remarks.drop(m,
 
 func (remarkTable) each(v *vhost, visit func(object)) { visitAll(v.remarks.list, visit) }
 
-func (remarkTable) load(m *Machine, t table, c *rowCoder) bool {
+func (remarkTable) load(m *Machine, t codec.Table, c *codec.Coder) bool {
 	if t != tableRemarks {
 		return false
 	}
@@ -115,32 +117,10 @@ func (remarkTable) load(m *Machine, t table, c *rowCoder) bool {
 	return true
 }
 
-func (m *Machine) applyModify(x *entry.Modify) {
-	if h, what := m.meant(&x.Settle); h != nil {
-		if h.session.mustRequeue(x.Outcome) {
-			what.Outcome = uint8(entry.Released)
-		}
-		m.settleInSlices(h, &what, x.Until, x.Remarks)
-	}
-}
-
-// settleRemarked settles a range of deliveries, and adds the consumer's annotations b to their
-// messages. Requeued messages are delayed until the given time.
-func (m *Machine) settleRemarked(h *channel, x *settlement, until int64, b []byte, gathered uint32) {
-	for tag := h.flight.Next(x.First); len(b) > 0 && tag != 0 && tag <= x.Last; tag = h.flight.Next(tag + 1) {
-		if x.covers(h, tag, gathered) {
-			m.remark(h, tag, b)
-		}
-	}
-	m.notBefore = until
-	m.settleRange(h, x, gathered)
-	m.notBefore = 0
-}
-
 // remark merges a consumer's annotations b into those of a delivery's message.
 func (m *Machine) remark(h *channel, tag uint64, b []byte) {
 	v, r := h.session.vhost, *h.flight.Get(tag)
-	all := message.AppendTable(nil, joined(tableOf(v.remarks.of[r.Number].in(r.Queue)), tableOf(b)))
+	all := message.AppendTable(nil, message.TableOf(v.remarks.of[r.Number].in(r.Queue)).Joined(message.TableOf(b)))
 	m.steps += stepsObject + stepsByte*(len(all)+len(b))
 	if len(all) > remarksMax || (m.has(feature.WorkBudget) && v.remarks.of[r.Number].size()+len(all) > m.budget.sideRow) {
 		v.noteQueueLimit(&m.work.Limits.Annotations, "queue", r.Queue)
@@ -150,25 +130,5 @@ func (m *Machine) remark(h *channel, tag uint64, b []byte) {
 	t := v.remarks.of[r.Number]
 	t.say(r.Queue, all)
 	m.touch(t)
-	m.mark(h, tag, flagSideData, 0)
-}
-
-// joined merges more into t. For a key in both, the value in more wins.
-func joined(t, more message.Table) message.Table {
-	if len(more) == 0 {
-		return t
-	}
-	index := make(map[string]int, len(t)+len(more)) // position of each key's first field
-	for i := len(t) - 1; i >= 0; i-- {
-		index[t[i].Key] = i
-	}
-	for _, f := range more {
-		if i, ok := index[f.Key]; ok {
-			t[i].Value = f.Value
-		} else {
-			index[f.Key] = len(t)
-			t = append(t, f)
-		}
-	}
-	return t
+	h.mark(&m.context, tag, flagSideData, 0)
 }

@@ -3,6 +3,8 @@ package core
 import (
 	"bytes"
 
+	"github.com/understudy-mq/understudy/core/internal/annotation"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/packed"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/internal/feature"
@@ -33,7 +35,7 @@ type vhostAnnotations struct {
 
 	// rest is the last textRest that was decoded, and decoded the result. Neighbours mostly share it.
 	rest    []byte
-	decoded *annotationData
+	decoded *annotation.Data
 }
 
 // decode sets a.decoded to a packed row's data without the key, and reports whether the row is well formed.
@@ -42,10 +44,10 @@ func (a *vhostAnnotations) decode(r *packed.Row) bool {
 		return true
 	}
 	a.rest = append(a.rest[:0], r.Texts[textRest]...)
-	a.decoded = &annotationData{}
-	c := rowCoder{buf: a.rest}
-	a.decoded.codeAfterKey(&c)
-	return c.err == nil && len(c.buf) == 0
+	a.decoded = &annotation.Data{}
+	c := codec.Coder{Buf: a.rest}
+	a.decoded.CodeAfterKey(&c)
+	return c.Err == nil && len(c.Buf) == 0
 }
 
 // unpackAnnotations returns a packed row as an object.
@@ -91,16 +93,16 @@ func (m *Machine) openAnnotations(v *vhost, number uint64) {
 	}
 }
 
-// encodedAnnotations is a packed row that can be hashed without being decoded. Its annotationData is nil.
+// encodedAnnotations is a packed row that can be hashed without being decoded. Its annotation.Data is nil.
 type encodedAnnotations struct {
 	annotations
 	row *packed.Row
 }
 
-func (t *encodedAnnotations) code(c *rowCoder) {
+func (t *encodedAnnotations) code(c *codec.Coder) {
 	t.codeSide(c)
-	c.bytes(&t.row.Texts[textKey])
-	c.buf = append(c.buf, t.row.Texts[textRest]...)
+	c.Bytes(&t.row.Texts[textKey])
+	c.Buf = append(c.Buf, t.row.Texts[textRest]...)
 }
 
 // eachPackedAnnotations visits the packed rows that are not open. An object is valid only during its visit.
@@ -134,17 +136,17 @@ func (m *Machine) packAnnotations(t *annotations) (batched bool) {
 		a.remove(t)
 		return !t.stored
 	}
-	if len(a.list) <= m.bounds.unpacked || t.size() > packedBytesMax {
+	if len(a.list) <= m.bounds.unpacked || t.Size() > packedBytesMax {
 		return false
 	}
 	// A batch takes only the newest rows. The scattered ones of a vhost's move would each rewrite a batch.
 	batched = !t.stored && m.has(feature.BatchedAnnotations) && a.table().IsNewest(t.Number)
 	r := packed.Row{Number: t.Number, Batched: batched}
 	r.Values[valueRefs] = uint64(t.Refs)
-	m.coder = rowCoder{buf: append(m.coder.buf[:0], t.Key...), encoding: true}
-	t.codeAfterKey(&m.coder)
-	r.Texts[textKey] = m.coder.buf[:len(t.Key)]
-	r.Texts[textRest] = m.coder.buf[len(t.Key):]
+	m.coder = codec.Coder{Buf: append(m.coder.Buf[:0], t.Key...), Encoding: true}
+	t.CodeAfterKey(&m.coder)
+	r.Texts[textKey] = m.coder.Buf[:len(t.Key)]
+	r.Texts[textRest] = m.coder.Buf[len(t.Key):]
 	a.table().Add(&r)
 	a.remove(t)
 	return batched
@@ -164,21 +166,21 @@ func (c *checkpoint) annotations(t *annotations) {
 // rows, and sorts before those of its range. Its message number is 0.
 func (c *checkpoint) annotationBatches(v *vhost) {
 	key := func(after uint64) []byte {
-		c.key = append(keyOf(c.key[:0], tableAnnotations, uint64(v.Vhost), after), 0)
+		c.key = append(codec.Key(c.key[:0], tableAnnotations, uint64(v.Vhost), after), 0)
 		return c.key
 	}
 	v.annotations.packed.Save(func(after uint64, batch []byte) {
 		row := c.begin()
 		(&sideRow{Vhost: v.Vhost}).codeSide(row)
-		row.u64(&after)
-		row.bytes(&batch)
-		c.put(key(after), row.buf)
+		row.U64(&after)
+		row.Bytes(&batch)
+		c.put(key(after), row.Buf)
 	}, func(after uint64) { c.del(key(after)) })
 }
 
 // loadAnnotations loads a single row or a batch.
-func (m *Machine) loadAnnotations(c *rowCoder) {
-	whole := c.buf
+func (m *Machine) loadAnnotations(c *codec.Coder) {
+	whole := c.Buf
 	var head sideRow
 	head.codeSide(c)
 	v := m.vhostOf(c, head.Vhost)
@@ -188,15 +190,15 @@ func (m *Machine) loadAnnotations(c *rowCoder) {
 	a := &v.annotations
 	if head.Number == 0 {
 		var after uint64
-		c.u64(&after)
-		if !a.table().Load(after, c.view(), a.decode) {
-			c.fail("invalid batch of annotations")
+		c.U64(&after)
+		if !a.table().Load(after, c.View(), a.decode) {
+			c.Fail("invalid batch of annotations")
 		}
 		return
 	}
-	c.buf = whole
+	c.Buf = whole
 	annotationTable{}.load(m, tableAnnotations, c)
-	if c.err == nil {
+	if c.Err == nil {
 		m.packAnnotations(a.of[head.Number])
 	}
 }

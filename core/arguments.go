@@ -1,62 +1,50 @@
 package core
 
 import (
-	"fmt"
-	"math"
-	"strconv"
+	"slices"
 
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// The arguments that a repeated declare must match. Others are stored but not compared.
-var (
-	exchangeArguments = []string{"alternate-exchange", "x-delayed-type"}
-	queueArguments    = []string{"x-expires", "x-message-ttl", argumentDeadExchange, "x-dead-letter-routing-key",
-		argumentStrategy, "x-max-length", "x-max-length-bytes", "x-max-priority", "x-overflow",
-		"x-queue-mode", "x-queue-version", "x-single-active-consumer", argumentDeliveryLimit, "x-queue-type", "x-consumer-timeout",
-		"x-delayed-retry-type", "x-delayed-retry-min", "x-delayed-retry-max"}
-)
-
-const (
-	argumentQueueType     = "x-queue-type"
-	argumentDeadExchange  = "x-dead-letter-exchange"
-	argumentStrategy      = "x-dead-letter-strategy"
-	argumentDeliveryLimit = "x-delivery-limit"
-)
-
-// queueTypes is a set of types that a queue may have.
-type queueTypes uint8
-
-const (
-	classic queueTypes = 1 << iota
-	quorum
-	stream
-)
-
-func typeOf(t message.Table) queueTypes {
-	switch kind, _ := t.Get(argumentQueueType); kind {
-	case queueTypeQuorum:
-		return quorum
-	case queueTypeStream:
-		return stream
+// preconditionFailed returns the refusal with a text, or CodeOK if the text is "".
+func preconditionFailed(text string) (Code, string) {
+	if text == "" {
+		return CodeOK, ""
 	}
-	return classic
+	return CodePreconditionFailed, text
 }
 
-func (of queueTypes) String() string {
-	switch of {
-	case quorum:
-		return queueTypeQuorum
-	case stream:
-		return queueTypeStream
-	}
-	return "classic"
+func malformed(err error) (Code, string) {
+	return CodeSyntaxError, "malformed arguments: " + err.Error()
 }
 
-const (
-	queueTypeQuorum = "quorum"
-	queueTypeStream = "stream"
-)
+// checkQueueArguments refuses a new queue whose arguments are invalid.
+func (v *vhost) checkQueueArguments(x *entry.QueueDeclare) (Code, string) {
+	t, err := message.ParseTable(x.Arguments)
+	if err != nil {
+		return malformed(err)
+	}
+	what, level := v.named("queue", x.Name), v.header.Level
+	text := settings.RefuseQueue(what, t, level)
+	if text == "" {
+		text = settings.RefuseGroups(what, t, v.groupSources, level)
+	}
+	if text == "" {
+		text = settings.RefuseStream(what, x, level)
+	}
+	return preconditionFailed(text)
+}
+
+// checkConsumer refuses a new consumer whose arguments are invalid.
+func checkConsumer(q *queue, arguments []byte) (Code, string) {
+	t, err := message.ParseTable(arguments)
+	if err != nil {
+		return malformed(err)
+	}
+	return preconditionFailed(settings.RefuseConsumer(q.vhost.named("queue", q.Name), t))
+}
 
 // compareArguments refuses a repeated declare if any argument in keys differs from the existing
 // object's.
@@ -64,73 +52,39 @@ func compareArguments(what string, current, received []byte, keys []string) (Cod
 	if len(current) == 0 && len(received) == 0 {
 		return CodeOK, ""
 	}
-	old, _ := message.ParseTable(current)
 	wanted, err := message.ParseTable(received)
 	if err != nil {
-		return CodeSyntaxError, "malformed arguments: " + err.Error()
+		return malformed(err)
 	}
-	for _, key := range keys {
-		a, aThere := argument(old, key)
-		b, bThere := argument(wanted, key)
-		if aThere == bThere && (!aThere || sameValue(a, b)) {
-			continue
-		}
-		got := fmt.Sprintf("'%v'", printed(b))
-		have := fmt.Sprintf("'%v'", printed(a))
-		if !aThere || !bThere || !sameClass(a, b) {
-			got, have = typed(b, bThere), typed(a, aThere)
-		}
-		return CodePreconditionFailed, fmt.Sprintf("inequivalent arg '%s' for %s: received %s but current is %s", key, what, got, have)
-	}
-	return CodeOK, ""
+	old, _ := message.ParseTable(current)
+	return preconditionFailed(settings.Difference(what, old, wanted, keys))
 }
 
-// argument looks up an argument. A missing x-queue-type defaults to "classic".
-func argument(t message.Table, key string) (any, bool) {
-	value, ok := t.Get(key)
-	if !ok && key == argumentQueueType {
-		return "classic", true
+// SplitArgumentsAt returns a queue's arguments without those that its type does not support, and the
+// names of the removed ones. A declare with them is refused at the feature level, but definitions
+// from other versions may contain them.
+func SplitArgumentsAt(level uint64, arguments []byte) (known []byte, unsupported []string) {
+	t := message.TableOf(arguments)
+	of := settings.TypeOf(t)
+	rejected := func(f message.Field) bool {
+		return of.Rejects(f.Key) || settings.CheckDeduplication(f, of, level) != ""
 	}
-	return value, ok
-}
-
-func typed(value any, there bool) string {
-	if !there {
-		return "none"
+	rest := slices.DeleteFunc(slices.Clone(t), rejected)
+	if len(rest) == len(t) {
+		return arguments, nil
 	}
-	return fmt.Sprintf("the value '%v' of type '%s'", printed(value), message.TypeName(value))
-}
-
-func printed(value any) any {
-	switch x := value.(type) {
-	case nil:
-		return "undefined"
-	case []byte:
-		return string(x)
-	case float32:
-		return printed(float64(x))
-	case float64:
-		if x == math.Trunc(x) && math.Abs(x) < 1e15 {
-			return strconv.FormatFloat(x, 'f', 1, 64) // 10.0, as RabbitMQ prints it
+	for _, f := range t {
+		if rejected(f) {
+			unsupported = append(unsupported, f.Key)
 		}
 	}
-	return value
+	return message.AppendTable(nil, rest), unsupported
 }
 
-// sameValue compares as RabbitMQ does: integers of any width by value, everything else by its
-// bytes.
-func sameValue(a, b any) bool {
-	x, xIsInt := message.Integer(a)
-	y, yIsInt := message.Integer(b)
-	if xIsInt || yIsInt {
-		return xIsInt && yIsInt && x == y
-	}
-	return string(message.AppendTable(nil, message.Table{{Value: a}})) == string(message.AppendTable(nil, message.Table{{Value: b}}))
-}
+// QueueType is the type of a queue with such arguments: "classic", "quorum" or "stream".
+func QueueType(arguments []byte) string { return settings.TypeOf(message.TableOf(arguments)).String() }
 
-// sameClass reports whether two values have the same type. All integer types count as one.
-func sameClass(a, b any) bool {
-	_, x := message.Integer(a)
-	_, y := message.Integer(b)
-	return (x && y) || message.TypeName(a) == message.TypeName(b)
-}
+const (
+	none      = settings.None      // a limit or a time that is not set
+	expiryMax = settings.ExpiryMax // the longest TTL, expiry or timeout, in milliseconds
+)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -31,22 +32,22 @@ type ignoring struct {
 
 // ignoredOf returns a queue's argument that has no effect and the reason, or two empty strings.
 // own holds the queue's own arguments.
-func (v *vhost) ignoredOf(s *settings, own message.Table) (argument, why string) {
+func (v *vhost) ignoredOf(s *settings.Queue, own message.Table) (argument, why string) {
 	const keepsDuplicates = ", so the queue keeps duplicates"
-	value, given := own.Get(argumentDeduplication)
-	_, hasAction := own.Get(argumentTimeoutAction)
+	value, given := own.Get(settings.ArgumentDeduplication)
+	_, hasAction := own.Get(settings.ArgumentTimeoutAction)
 	_, hasPlacement := own.Get(argumentPlacementTag)
-	switch on, valid := switchOf(value); {
-	case Builtin(s.deadExchange).Writer == WrittenByBroker:
-		return argumentDeadExchange, onlyBroker(s.deadExchange) + ", so no dead letter arrives there"
-	case given && !valid && !s.deduplicates:
-		return argumentDeduplication, "its value is neither true nor false" + keepsDuplicates
-	case on && typeOf(own) == stream:
-		return argumentDeduplication, "a stream does not deduplicate" + keepsDuplicates
+	switch on, valid := settings.SwitchOf(value); {
+	case Builtin(s.DeadExchange).Writer == WrittenByBroker:
+		return settings.ArgumentDeadExchange, onlyBroker(s.DeadExchange) + ", so no dead letter arrives there"
+	case given && !valid && !s.Deduplicates:
+		return settings.ArgumentDeduplication, "its value is neither true nor false" + keepsDuplicates
+	case on && settings.TypeOf(own) == settings.Stream:
+		return settings.ArgumentDeduplication, "a stream does not deduplicate" + keepsDuplicates
 	case on && v.fragmented():
-		return argumentDeduplication, "a fragmented vhost does not deduplicate" + keepsDuplicates
-	case hasAction && timeoutActionOf(own) == actionUnset:
-		return argumentTimeoutAction, "its value is neither close nor release, so a timeout may close the consumer's channel"
+		return settings.ArgumentDeduplication, "a fragmented vhost does not deduplicate" + keepsDuplicates
+	case hasAction && settings.TimeoutActionOf(own) == settings.ActionUnset:
+		return settings.ArgumentTimeoutAction, "its value is neither close nor release, so a timeout may close the consumer's channel"
 	case hasPlacement:
 		return argumentPlacementTag, "replicas are placed for whole vhosts, so only the nodes' setting zone spreads them"
 	}
@@ -99,12 +100,12 @@ func (m *View) IgnoredArguments() (list []IgnoredArgument) {
 func (v *vhost) appendIgnored(list []IgnoredArgument) []IgnoredArgument {
 	const noMessage = ", so no message arrives there"
 	for _, q := range fitting(v.ignoring.queues, list) {
-		argument, why := v.ignoredOf(q.set, tableOf(q.Arguments))
+		argument, why := v.ignoredOf(q.set, message.TableOf(q.Arguments))
 		list = append(list, IgnoredArgument{v.named("queue", q.Name), argument, why})
 	}
 	for _, x := range fitting(v.ignoring.exchanges, list) {
-		alternate := text(v.exchangeSettings(x), argumentAlternate)
-		list = append(list, IgnoredArgument{v.named("exchange", x.Name), argumentAlternate, onlyBroker(alternate) + noMessage})
+		alternate := v.exchangeSettings(x).Text(settings.ArgumentAlternate)
+		list = append(list, IgnoredArgument{v.named("exchange", x.Name), settings.ArgumentAlternate, onlyBroker(alternate) + noMessage})
 	}
 	for i := range builtinExchanges {
 		x := v.exchange[builtinExchanges[i].Name]

@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
@@ -99,54 +100,44 @@ func (a *audit) timers() {
 			return
 		}
 		t := x.timing()
-		same(a, t.at, x.deadline(), "timer of table %d, %d", t.table, t.id)
-		if t.place != 0 {
+		same(a, t.At, x.deadline(), "timer of table %d, %d", t.Table, t.ID)
+		if t.Scheduled() {
 			n++
 			h, _ := a.m.timersOf(x)
-			a.must(t.place <= len(h.heap) && h.heap[t.place-1] == t, "timer of table %d, %d is not in its place", t.table, t.id)
+			a.must(h.Has(t), "timer of table %d, %d is not in its place", t.Table, t.ID)
 		}
 	})
 	heaps := 0
 	for _, v := range a.m.vhosts {
-		n -= len(v.returns.heap) + len(v.timers.heap) + len(v.delays.heap)
+		n -= v.returns.Len() + v.timers.Len() + v.delays.Len()
 		if v.suspended() {
-			same(a, v.delays.first.place, 0, "the place of a suspended vhost's earliest delay")
+			a.must(!v.delays.Proxy.Scheduled(), "the earliest delay of a suspended vhost is scheduled")
 		} else {
-			n += a.represented(&v.delays, &v.timers.timers)
+			n += a.represented(&v.delays, &v.timers.Heap)
 		}
 		heaps += a.represented(&v.returns, &a.m.returns) + a.represented(&v.timers, &a.m.timers)
 	}
 	same(a, n, 0, "timers that are in no heap")
-	same(a, len(a.m.returns.heap)+len(a.m.timers.heap), heaps, "earliest timers of the vhosts")
+	same(a, a.m.returns.Len()+a.m.timers.Len(), heaps, "earliest timers of the vhosts")
 }
 
 // represented checks that the parent heap has a copy of a heap's earliest timer. It returns the
 // number of such timers, 0 or 1.
 func (a *audit) represented(own *vhostTimers, parent *timers) int {
-	if len(own.heap) == 0 {
+	if own.Len() == 0 {
 		return 0
 	}
-	want := *own.heap[0]
-	want.place = own.first.place
-	if want.table == tableDelayed {
-		want.at = max(want.at, want.owner.home().DelaysResume)
+	want := *own.Earliest()
+	if want.Table == tableDelayed {
+		want.At = max(want.At, want.Owner.home().DelaysResume)
 	}
-	a.must(own.first == want && slices.Index(parent.heap, &own.first) == want.place-1, "the parent lacks the timer %d", want.id)
+	isCopy := own.Proxy.Owner == want.Owner && !own.Proxy.Before(&want) && !want.Before(&own.Proxy)
+	a.must(isCopy && parent.Has(&own.Proxy), "the parent lacks the timer %d", want.ID)
 	return 1
 }
 
 func (a *audit) liveness() {
-	counted := map[uint64]bucket{}
-	a.m.contents(func(loc message.Loc, size uint32) {
-		if b := bucketOf(uint64(loc)); b >= a.m.live.floor>>bucketShift {
-			counted[b] = bucket{counted[b].references + 1, counted[b].bytes + int64(size)}
-		}
-	})
-	for i, n := range a.m.live.buckets {
-		same(a, n, counted[a.m.live.base+uint64(i)], "live references in bucket %d", a.m.live.base+uint64(i))
-		delete(counted, a.m.live.base+uint64(i))
-	}
-	same(a, len(counted), 0, "buckets that are not counted")
+	a.must(a.m.live.Matches(a.m.contents), "the counts of references to the log are wrong")
 }
 
 func (a *audit) dedup() {
@@ -204,7 +195,7 @@ func (a *audit) vhost(v *vhost) {
 		noted:    map[uint32]map[uint64]bool{}, unacked: map[uint32]uint32{}, flying: map[uint32]uint64{},
 	}
 	for q := range v.queues.all() {
-		q.ready.each(func(r ready.Ref) { h.hold(&r, q.ID) })
+		q.ready.Each(func(r ready.Ref) { h.hold(&r, q.ID) })
 	}
 	for _, x := range v.pendingPurges {
 		x.list.Each(func(r ready.Ref) { h.hold(&r, x.Queue) })
@@ -299,14 +290,14 @@ func (a *audit) indexes(v *vhost) {
 	for q := range v.queues.all() {
 		a.must(v.queue[q.ID] == q && v.queueByName[q.Name] == q, "queue %s is not found", q.Name)
 		rejecting += count(q.rejects())
-		deadLettering += count(q.set.deadLetters)
+		deadLettering += count(q.set.DeadLetters)
 		streams += count(q.stream != nil)
 		for c := range q.consumers.all() {
 			namedReaders += count(q.stream != nil && c.channel.session.named() && c.channel.session.attached())
 		}
 		consumers += q.consumers.len()
 		replies += count(isReplies(q.Name))
-		ready += uint64(q.ready.len())
+		ready += uint64(q.ready.Len())
 		unacked += uint64(q.Unacked)
 		for i, b := range q.bindings {
 			a.must(b.atTo == i && b.queue == q, "binding %q is not in its place", b.identity)
@@ -356,12 +347,12 @@ func (a *audit) ignoringOf(v *vhost) {
 	var want ignoring
 	for q := range v.queues.all() {
 		a.must(q.Paused == slices.Contains(v.pausedQueues, q), "the list of paused queues is wrong")
-		if argument, _ := v.ignoredOf(q.set, tableOf(q.Arguments)); argument != "" {
+		if argument, _ := v.ignoredOf(q.set, message.TableOf(q.Arguments)); argument != "" {
 			want.queues = append(want.queues, q)
 		}
 	}
 	for _, x := range v.exchanges {
-		if Builtin(text(v.exchangeSettings(x), argumentAlternate)).Writer == WrittenByBroker {
+		if Builtin(v.exchangeSettings(x).Text(settings.ArgumentAlternate)).Writer == WrittenByBroker {
 			want.exchanges = append(want.exchanges, x)
 		}
 	}
@@ -455,11 +446,11 @@ func (a *audit) queue(q *queue, h *holders) {
 	pulled := 0
 	bytes := uint64(0)
 	bodies := uint64(0)
-	for i := range len(q.ready.more) + 1 {
-		lane, last := q.ready.lane(i), uint64(0)
+	for i := range q.ready.Count() {
+		lane, last := q.ready.Lane(i), uint64(0)
 		lane.Each(func(r ready.Ref) {
-			a.must(r.Number > last && priorityOf(&r) == i, "queue %s: #%d of priority %d comes behind #%d in lane %d",
-				q.Name, r.Number, priorityOf(&r), last, i)
+			a.must(r.Number > last && ready.LaneOf(&r) == i, "queue %s: #%d of priority %d comes behind #%d in lane %d",
+				q.Name, r.Number, ready.LaneOf(&r), last, i)
 			last = r.Number
 			n++
 			bytes += q.vhost.sizeOf(&r)
@@ -469,11 +460,9 @@ func (a *audit) queue(q *queue, h *holders) {
 				bodies += q.bodyOf(&r)
 			}
 		})
-		if q.ready.more != nil {
-			same(a, q.ready.used[i>>6]>>(i&63)&1 == 1, lane.Len() > 0, "queue %s: lane %d is in use", q.Name, i)
-		}
 	}
-	same(a, q.ready.len(), n, "ready in %s", q.Name)
+	a.must(q.ready.Consistent(), "queue %s: its lanes in use are marked wrongly", q.Name)
+	same(a, q.ready.Len(), n, "ready in %s", q.Name)
 	same(a, q.bytes, bytes, "bytes of %s", q.Name)
 	same(a, q.bodies, bodies, "bodies of %s", q.Name)
 	same(a, q.Unacked, h.unacked[q.ID], "unacknowledged of %s", q.Name)
@@ -506,7 +495,7 @@ func (a *audit) queue(q *queue, h *holders) {
 
 // stream checks that the segments of a stream follow each other.
 func (a *audit) stream(q *queue) {
-	same(a, q.stream != nil, q.set.stream, "queue %s is a stream", q.Name)
+	same(a, q.stream != nil, q.set.Stream, "queue %s is a stream", q.Name)
 	if q.stream == nil {
 		return
 	}
@@ -525,7 +514,7 @@ func (a *audit) stream(q *queue) {
 	a.must(s.First >= at && s.Next >= s.First && s.Block <= s.Next, "stream %s ends with %d, its newest segment begins with %d",
 		q.Name, s.Next, s.First)
 	same(a, s.Next > s.First, s.Since != 0, "stream %s has messages in its newest segment", q.Name)
-	same(a, q.ready.len(), 0, "ready in stream %s", q.Name)
+	same(a, q.ready.Len(), 0, "ready in stream %s", q.Name)
 }
 
 // ring checks the members and the order of a queue's round-robin list of consumers.
@@ -553,14 +542,14 @@ func (a *audit) ring(q *queue) {
 			a.suspended(c)
 		}
 		if c.Turn != 0 {
-			a.must(c.available() && c.Owed == 0 && (!q.set.singleActive || q.Active == c.Number),
+			a.must(c.available() && c.Owed == 0 && (!q.set.SingleActive || q.Active == c.Number),
 				"queue %s: %s is in the ring", q.Name, c.Tag)
 		}
 	}
 	same(a, n, turns, "ring of %s", q.Name)
 	a.must(active && exclusive, "queue %s: active %d, exclusive %v", q.Name, q.Active, q.exclusive)
 	if !q.vhost.partial() {
-		same(a, q.Active != 0, q.set.singleActive && q.consumers.len() > 0, "queue %s has an active consumer", q.Name)
+		same(a, q.Active != 0, q.set.SingleActive && q.consumers.len() > 0, "queue %s has an active consumer", q.Name)
 	}
 	inOrder(a, &q.consumers, func(c *consumer) uint64 { return uint64(c.Number) }, "consumers of "+q.Name)
 }

@@ -93,9 +93,9 @@ func (a *audit) deferredLines(v *vhost) {
 // packedDelayed checks the copy of a packed message: its queue lists it, and it is not the first that is due.
 func (a *audit) packedDelayed(x *delayed) {
 	x.initTimer()
-	x.timer.at = x.deadline()
-	heap := x.vhost.delays.heap
-	a.must(len(heap) > 0 && heap[0].before(&x.timer), "delayed %d is due first, but has no timer", x.ID)
+	x.timer.At = x.deadline()
+	heap := &x.vhost.delays
+	a.must(heap.Len() > 0 && heap.Earliest().Before(&x.timer), "delayed %d is due first, but has no timer", x.ID)
 	if q := x.vhost.queue[x.Queue]; q != nil {
 		a.must(q.delayed.packed.Get(x.ID) != nil, "queue %s does not list delayed %d", q.Name, x.ID)
 	}
@@ -146,7 +146,7 @@ func (a *audit) sessionCounts(v *vhost) {
 		}
 	})
 	for q := range v.queues.all() {
-		noLocal += count(q.set.noLocal != "")
+		noLocal += count(q.set.NoLocal != "")
 	}
 	same(a, v.reporting, reporting, "sessions that publish reports")
 	same(a, v.migrating, migrating, "sessions of a migration")

@@ -21,7 +21,7 @@ func (a *audit) countGroups(q *queue) map[uint64]*grouping.Info {
 		}
 		return all[key]
 	}
-	q.ready.each(func(r ready.Ref) {
+	q.ready.Each(func(r ready.Ref) {
 		g := of(r.Number)
 		if g.Waiting == 0 {
 			g.First = r.Number
@@ -59,12 +59,12 @@ func (a *audit) countGroups(q *queue) map[uint64]*grouping.Info {
 // groups compares the index of a queue's message groups with its messages.
 func (a *audit) groups(q *queue) {
 	same(a, q.groups != nil, q.grouped(), "queue %s has an index of groups", q.Name)
-	same(a, q.set.groupKey != "", q.grouped(), "queue %s has the settings of groups", q.Name)
+	same(a, q.set.GroupKey != "", q.grouped(), "queue %s has the settings of groups", q.Name)
 	if !q.grouped() {
 		return
 	}
-	alike := slices.DeleteFunc(slices.Collect(q.vhost.queues.all()), func(x *queue) bool { return x.set.groupKey != q.set.groupKey })
-	same(a, q.vhost.groupSources[q.set.groupKey], len(alike), "queues with the key %s", q.set.groupKey)
+	alike := slices.DeleteFunc(slices.Collect(q.vhost.queues.all()), func(x *queue) bool { return x.set.GroupKey != q.set.GroupKey })
+	same(a, q.vhost.groupSources[q.set.GroupKey], len(alike), "queues with the key %s", q.set.GroupKey)
 	counted := a.countGroups(q)
 	for key, want := range counted {
 		got := q.groups.Info(key)
@@ -75,7 +75,7 @@ func (a *audit) groups(q *queue) {
 			got.Holder = grouping.Holder{}
 		}
 		same(a, got, *want, "queue %s: a group", q.Name)
-		a.must(want.Flying <= q.set.groupInFlight, "queue %s: a group has %d messages in flight", q.Name, want.Flying)
+		a.must(want.Flying <= q.set.GroupInFlight, "queue %s: a group has %d messages in flight", q.Name, want.Flying)
 	}
 	delete(counted, grouping.NoKey)
 	same(a, q.groups.Len(), len(counted), "groups of %s", q.Name)
@@ -88,7 +88,7 @@ func (a *audit) groupsServe(c *consumer) {
 		if q.groups.Info(g.Key).Drains {
 			continue
 		}
-		isOpen := g.Flying == 0 || (g.Flying < q.set.groupInFlight && g.Holder == holderOf(c.channel, c.Number))
+		isOpen := g.Flying == 0 || (g.Flying < q.set.GroupInFlight && g.Holder == holderOf(c.channel, c.Number))
 		a.must(g.Waiting == 0 || g.Retries > 0 || !isOpen, "queue %s: %s waits with credit for #%d", q.Name, c.Tag, g.First)
 	}
 }

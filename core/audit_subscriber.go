@@ -49,7 +49,7 @@ func (a *audit) topics(v *vhost) {
 		a.must(slices.Equal(s.subscriber.byBinding, byBinding), "session %d has the wrong subscriptions by binding", s.ID)
 	})
 	for q := range v.queues.all() {
-		noLocal += count(q.set.noLocal != "")
+		noLocal += count(q.set.NoLocal != "")
 		a.must(slices.Equal(q.scanning(), scans[q.ID]), "queue %s has the wrong scans", q.Name)
 	}
 	same(a, v.noLocal, noLocal, "no-local queues and subscriptions")

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/route"
 	"github.com/understudy-mq/understudy/core/message"
 )
@@ -42,31 +43,31 @@ type binding struct {
 }
 
 func (b *binding) key(dst []byte) []byte { return append(dst, b.identity...) }
-func (b *bindingRow) code(c *rowCoder) {
-	c.u32(&b.Vhost)
-	c.str(&b.Source)
-	c.str(&b.Destination)
-	c.boolean(&b.ToQueue)
-	c.str(&b.Key)
-	c.bytes(&b.Arguments)
-	if c.tail(b.Shuns != 0 || b.Position != 0) {
-		c.u8((*uint8)(&b.Shuns))
+func (b *bindingRow) code(c *codec.Coder) {
+	c.U32(&b.Vhost)
+	c.Text(&b.Source)
+	c.Text(&b.Destination)
+	c.Bool(&b.ToQueue)
+	c.Text(&b.Key)
+	c.Bytes(&b.Arguments)
+	if c.Tail(b.Shuns != 0 || b.Position != 0) {
+		c.U8((*uint8)(&b.Shuns))
 	}
-	if c.tail(b.Position != 0) {
-		c.u64(&b.Position)
+	if c.Tail(b.Position != 0) {
+		c.U64(&b.Position)
 	}
 }
 
 // bindingIdentity returns the row key that identifies a binding. As in RabbitMQ, the order of its
 // arguments does not matter.
 func bindingIdentity(b *bindingRow, args message.Table) string {
-	key := keyOf(nil, tableBinding, uint64(b.Vhost))
-	c := rowCoder{buf: key, encoding: true}
-	c.str(&b.Source)
-	c.str(&b.Destination)
-	c.boolean(&b.ToQueue)
-	c.str(&b.Key)
-	return string(c.buf) + route.Identity(args)
+	key := codec.Key(nil, tableBinding, uint64(b.Vhost))
+	c := codec.Coder{Buf: key, Encoding: true}
+	c.Text(&b.Source)
+	c.Text(&b.Destination)
+	c.Bool(&b.ToQueue)
+	c.Text(&b.Key)
+	return string(c.Buf) + route.Identity(args)
 }
 
 // dest returns the binding's destination in the router's form.
@@ -79,7 +80,7 @@ func (b *binding) dest() route.Dest {
 
 // prepareBinding resolves the source and destination of a bind or unbind. A code other than CodeOK
 // is a refusal; CodeNotFound means that one of them is missing.
-func (m *View) prepareBinding(h *channel, x *entry.Binding, toQueue bool) (b *binding, args message.Table, code Code, text string) {
+func (h *channel) prepareBinding(x *entry.Binding, toQueue bool) (b *binding, args message.Table, code Code, text string) {
 	v := h.session.vhost
 	x.Source, x.Destination = cleanName(x.Source), cleanName(x.Destination)
 	b = &binding{bindingRow: bindingRow{Vhost: v.Vhost, Source: x.Source, Destination: x.Destination, ToQueue: toQueue,
@@ -115,7 +116,7 @@ func (m *Machine) applyBind(x *entry.Binding, kind entry.Kind) {
 		return
 	}
 	m.provideExchange(h.session.vhost, x.Source)
-	b, args, code, text := m.prepareBinding(h, x, kind == entry.KindQueueBind)
+	b, args, code, text := h.prepareBinding(x, kind == entry.KindQueueBind)
 	if code == CodeOK {
 		code, text = m.checkReportBinding(h.session, b)
 	}
@@ -127,21 +128,21 @@ func (m *Machine) applyBind(x *entry.Binding, kind entry.Kind) {
 		return
 	}
 	m.markReportQueue(b)
-	m.confineBinding(h.session, b, args)
+	b.confine(&m.context, h.session, args)
 	m.reply(h, kind, x.NoWait)
 }
 
 func (m *Machine) bind(v *vhost, b *binding, args message.Table) (Code, string) {
 	if old := v.binding[b.identity]; old != nil {
 		if m.standIn.copying && b.Position != 0 {
-			m.repairPosition(v, old, b.Position)
+			old.repairPosition(&m.context, v, b.Position)
 		}
 		return CodeOK, ""
 	}
-	if code, text := m.checkBindings(v); code != CodeOK {
+	if code, text := v.checkBindings(&m.context); code != CodeOK {
 		return code, text
 	}
-	if err := m.checkSelector(v, b, args); err != nil {
+	if err := b.checkSelector(&m.context, v, args); err != nil {
 		return CodePreconditionFailed, err.Error()
 	}
 	if err := v.router.Bind(b.Source, b.dest(), b.Key, args); errors.Is(err, route.ErrMatch) ||
@@ -151,7 +152,7 @@ func (m *Machine) bind(v *vhost, b *binding, args message.Table) (Code, string) 
 		return CodeInternalError, err.Error()
 	}
 	m.steps += stepsObject + stepsByte*len(b.Key)
-	m.takePosition(b)
+	b.takePosition(&m.context)
 	v.indexPosition(b, args)
 	v.addBinding(b)
 	v.configureBinding(b)
@@ -208,14 +209,14 @@ func (m *Machine) applyUnbind(x *entry.Binding, kind entry.Kind) {
 		return
 	}
 	v := h.session.vhost
-	b, _, code, text := m.prepareBinding(h, x, kind == entry.KindQueueUnbind)
+	b, _, code, text := h.prepareBinding(x, kind == entry.KindQueueUnbind)
 	if code != CodeOK && code != CodeNotFound {
 		m.refuse(h, kind, code, text)
 		return
 	}
 	if old := v.binding[b.identity]; code == CodeOK && old != nil {
 		m.removeBinding(v, old)
-		m.leaveRing(v, old)
+		old.leaveRing(&m.context, v)
 		m.deleteDoomed(v)
 	}
 	m.reply(h, kind, x.NoWait)

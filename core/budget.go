@@ -82,29 +82,29 @@ type Overrun struct {
 // Work returns the machine's counts of work.
 func (m *View) Work() Work { return m.work }
 
-func (m *Machine) noteOverrun(o *Overrun, text string) {
+func (g *groupWide) noteOverrun(o *Overrun, text string) {
 	o.Count++
-	o.Stamp = m.header.Stamp
+	o.Stamp = g.header.Stamp
 	o.Text = text
 }
 
 // sliceSpent reports whether work that can wait is to be left to a later entry.
-func (m *Machine) sliceSpent() bool { return m.sliceLeft() <= 0 && m.has(feature.WorkBudget) }
+func (cx *context) sliceSpent() bool { return cx.sliceLeft() <= 0 && cx.has(feature.WorkBudget) }
 
 // sliceLeft returns the steps that the current command may still spend on work that can wait.
-func (m *Machine) sliceLeft() int { return m.budget.slice - m.ceded - m.steps }
+func (cx *context) sliceLeft() int { return cx.budget.slice - cx.ceded - cx.steps }
 
 // commandSpent reports whether the command has done so much work that even deliveries must wait for
 // a later entry.
-func (m *Machine) commandSpent() bool {
-	return (m.steps >= m.budget.command || m.deliveries >= deliveriesMax) && m.has(feature.WorkBudget)
+func (cx *context) commandSpent() bool {
+	return (cx.steps >= cx.budget.command || cx.deliveries >= deliveriesMax) && cx.has(feature.WorkBudget)
 }
 
 // messageSteps returns the work limit for routing one message, or matching one name against the
 // policies.
-func (m *Machine) messageSteps() int {
-	if m.has(feature.WorkBudget) {
-		return m.budget.message
+func (g *groupWide) messageSteps() int {
+	if g.has(feature.WorkBudget) {
+		return g.budget.message
 	}
 	return math.MaxInt
 }
@@ -134,15 +134,15 @@ func (m *Machine) charge(v *vhost, steps int) {
 	m.wary = m.wary || m.overShare(v.Busy)
 }
 
-func (m *Machine) micros() int64      { return m.header.Stamp * 1000 }
-func (m *Machine) burstMicros() int64 { return int64(m.budget.burst / stepsPerMicro) }
+func (g *groupWide) micros() int64      { return g.header.Stamp * 1000 }
+func (g *groupWide) burstMicros() int64 { return int64(g.budget.burst / stepsPerMicro) }
 
-func (m *Machine) overShare(busy int64) bool { return busy > m.micros()+m.burstMicros() }
+func (g *groupWide) overShare(busy int64) bool { return busy > g.micros()+g.burstMicros() }
 
 // countDelivery charges a delivery or redelivery to the current command's work budget.
-func (m *Machine) countDelivery() {
-	m.steps += stepsDelivery
-	m.deliveries++
+func (cx *context) countDelivery() {
+	cx.steps += stepsDelivery
+	cx.deliveries++
 }
 
 // copySteps returns the cost of enqueuing that many copies of messages, including the changed queue
@@ -161,53 +161,34 @@ func heldSteps(exchanges, bytes int) int { return exchanges * (stepsObject + ste
 
 // routed charges the last routing of a message to the work budget. It reports whether routing,
 // enqueuing the copies and delaying the message together fit the work limit.
-func (m *Machine) routed(v *vhost, copies, propertyBytes int) bool {
+func (v *vhost) routed(cx *context, copies, propertyBytes int) bool {
 	steps, ok := v.router.Steps()
-	m.steps += steps
+	cx.steps += steps
 	if queue, gaveUp := v.router.Undecided(); gaveUp {
-		v.noteQueueLimit(&m.work.Limits.LikeSteps, "a binding of queue", queue)
+		v.noteQueueLimit(&cx.work.Limits.LikeSteps, "a binding of queue", queue)
 	}
 	held := len(v.router.Held())
 	if copies <= 1 && held == 0 {
 		return ok
 	}
-	return ok && steps+v.copySteps(copies)+heldSteps(held, propertyBytes) <= m.messageSteps()
+	return ok && steps+v.copySteps(copies)+heldSteps(held, propertyBytes) <= cx.messageSteps()
 }
 
 // tooMuchRouting returns the error text for a message whose routing exceeds the work limit.
-func (m *View) tooMuchRouting(v *vhost, exchange string) string {
+func (g *groupWide) tooMuchRouting(v *vhost, exchange string) string {
 	return fmt.Sprintf("routing the message from %s exceeds the work limit of %d steps: "+
-		"use fewer bindings or routing keys, or simpler selectors and patterns", v.named("exchange", exchange), m.budget.message)
+		"use fewer bindings or routing keys, or simpler selectors and patterns", v.named("exchange", exchange), g.budget.message)
 }
 
 // holdBack records in the statistics that a dead letter or delayed message exceeded the work limit,
 // and will be retried.
-func (m *Machine) holdBack(why string) {
-	m.noteOverrun(&m.work.Held, "a dead letter or delayed message is kept and will be tried again, because "+why)
+func (g *groupWide) holdBack(why string) {
+	g.noteOverrun(&g.work.Held, "a dead letter or delayed message is kept and will be tried again, because "+why)
 }
 
 // nextTry returns when to retry a message that exceeded the work limit. The delay grows with the
 // number of waiting messages in the vhost, because each try may cost a whole budget.
-func (m *Machine) nextTry(v *vhost) int64 {
+func (v *vhost) nextTry() int64 {
 	const each, longest = 250, 3600 * 1000 // milliseconds
-	return m.header.Stamp + min(letterRetryMax+int64(v.delayed.len())*each, longest)
-}
-
-// leaveBehind defers a queue's remaining deliveries to a Tick.
-func (m *Machine) leaveBehind(q *queue) {
-	q.Behind = true
-	m.touch(q)
-}
-
-// catchUp makes the deliveries that earlier commands deferred because their work budget was spent.
-func (m *Machine) catchUp(q *queue) {
-	q.Behind = false
-	m.touch(q)
-	m.steps += q.consumers.len() * stepsVisit
-	for c := range q.consumers.all() {
-		if c.Owed > 0 {
-			m.awaitResend(c)
-		}
-	}
-	m.await(q)
+	return v.header.Stamp + min(letterRetryMax+int64(v.delayed.len())*each, longest)
 }

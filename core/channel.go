@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
@@ -101,32 +102,32 @@ type channel struct {
 
 func newChannel(s *session, row channelRow) *channel {
 	h := &channel{session: s, channelRow: row}
-	h.timer = timer{table: tableChannel, id: row.Session<<16 | uint64(row.Number), owner: h}
+	h.timer = timer{Table: tableChannel, ID: row.Session<<16 | uint64(row.Number), Owner: h}
 	return h
 }
 
 func (h *channel) key(dst []byte) []byte {
-	return keyOf(dst, tableChannel, h.Session, uint64(h.Number))
+	return codec.Key(dst, tableChannel, h.Session, uint64(h.Number))
 }
 
-func (h *channelRow) code(c *rowCoder) {
-	c.u64(&h.Session)
-	c.u16(&h.Number)
-	c.boolean(&h.Dead)
-	c.boolean(&h.Confirm)
-	c.u32(&h.Prefetch)
-	c.u32(&h.Limit)
-	c.u32(&h.InFlight)
-	c.u64(&h.LastTag)
-	c.u64(&h.Written)
-	c.u32(&h.Served)
-	c.u64(&h.PartBytes)
-	c.parts(&h.Parts)
+func (h *channelRow) code(c *codec.Coder) {
+	c.U64(&h.Session)
+	c.U16(&h.Number)
+	c.Bool(&h.Dead)
+	c.Bool(&h.Confirm)
+	c.U32(&h.Prefetch)
+	c.U32(&h.Limit)
+	c.U32(&h.InFlight)
+	c.U64(&h.LastTag)
+	c.U64(&h.Written)
+	c.U32(&h.Served)
+	c.U64(&h.PartBytes)
+	c.Parts(&h.Parts)
 	h.codeTx(c)
 	h.again.code(c)
-	c.runs(&h.Runs, h.Resumed)
-	c.i64(&h.Shortest)
-	c.i64(&h.Checked)
+	codeRuns(c, &h.Runs, h.Resumed)
+	c.I64(&h.Shortest)
+	c.I64(&h.Checked)
 	h.codeTail(c)
 }
 
@@ -210,7 +211,7 @@ func (m *Machine) applyChannelClose(x *entry.ChannelClose) {
 	if !x.Reply || s.repeats() {
 		return
 	}
-	if e := m.emit(s, EffectReply, x.Channel); e != nil {
+	if e := s.emit(&m.context, EffectReply, x.Channel); e != nil {
 		e.Command = entry.KindChannelClose
 	}
 }
@@ -254,11 +255,11 @@ func (m *Machine) outcome(how ending) entry.Outcome {
 // outlasts reports whether an auto-delete queue survives losing its last consumer, because the
 // broker and not the client ended it. A transient queue does not, since it may never be used again,
 // unless a loss of access would destroy its messages, or it still ends with its session.
-func (m *Machine) outlasts(q *queue, how ending) bool {
-	if how == revoked && (q.Owner != 0 || q.ready.len() > 0 || q.Unacked > 0) {
+func (q *queue) outlasts(how ending) bool {
+	if how == revoked && (q.Owner != 0 || q.ready.Len() > 0 || q.Unacked > 0) {
 		return true
 	}
-	return how >= crashed && q.Durable && m.has(feature.AutoDeleteSurvivesCrash)
+	return how >= crashed && q.Durable && q.vhost.has(feature.AutoDeleteSurvivesCrash)
 }
 
 // closing returns the kind of ending for a channel that its client closes.
@@ -318,9 +319,9 @@ func (m *Machine) release(h *channel, how ending, keep bool) {
 	}
 	m.cause = ""
 	if h.flight.Len() == 0 {
-		m.clearFlight(h)
+		h.clearFlight(&m.context)
 	}
-	m.dropParts(h)
+	h.dropParts(&m.context)
 	m.deleteLeft(consumers, how)
 	h.Runs = nil
 	h.Shortest = 0
@@ -344,22 +345,11 @@ func (h *channel) keeps(tag uint64, keep bool) bool {
 	return keep && h.flight.Get(tag).Flags&flagNoAck != 0
 }
 
-// clearFlight frees a channel's empty ledger. Its tags begin again, except in a named session.
-func (m *Machine) clearFlight(h *channel) {
-	h.flight.Clear(&m.tagPool)
-	if h.session.parks() {
-		h.flight.Loaded(h.LastTag)
-	} else {
-		h.LastTag = 0
-	}
-	h.Written = h.LastTag
-}
-
 // deleteLeft deletes the auto-delete queues whose last consumer was among the removed ones.
 func (m *Machine) deleteLeft(consumers []*consumer, how ending) {
 	var left []*queue
 	for _, c := range consumers {
-		if !m.outlasts(c.queue, how) && !m.sparesQueue(c) {
+		if !c.queue.outlasts(how) && !c.sparesQueue(&m.context) {
 			left = append(left, c.queue)
 		}
 	}
@@ -374,7 +364,7 @@ func (m *Machine) reply(h *channel, kind entry.Kind, noWait bool) *Effect {
 	if noWait || h.session.repeats() {
 		return nil
 	}
-	e := m.emit(h.session, EffectReply, h.Number)
+	e := h.session.emit(&m.context, EffectReply, h.Number)
 	if e != nil {
 		e.Command = kind
 	}
@@ -404,21 +394,21 @@ func (m *Machine) refuseAs(h *channel, kind entry.Kind, code Code, text string, 
 		return
 	}
 	s := h.session
-	if m.sparesTransacted(h, kind) {
+	if h.sparesTransacted(kind) {
 		m.refuseTransacted(h, kind, text)
 		return
 	}
 	if s.leased() && s.recovers(kind) {
-		m.diverge(s, text).Active = kind == entry.KindPublish || (kind == entry.KindDischarge && len(h.Pending) > 0)
+		s.diverge(&m.context, text).Active = kind == entry.KindPublish || (kind == entry.KindDischarge && len(h.Pending) > 0)
 	}
 	if h.ignoresRefusal(kind) {
-		m.dropParts(h)
+		h.dropParts(&m.context)
 		return
 	}
 	if m.observer != nil && kind == entry.KindPublish {
 		m.observer.routing(IncidentRefused, s.vhost, nil, "refused: "+text)
 	}
-	if e := m.emit(s, EffectRefused, h.Number); e != nil {
+	if e := s.emit(&m.context, EffectRefused, h.Number); e != nil {
 		e.Command = kind
 		e.Code = code
 		e.Text = text
@@ -434,7 +424,7 @@ func (m *Machine) refuseAs(h *channel, kind entry.Kind, code Code, text string, 
 // named session is parked, as if its connection were lost.
 func (m *Machine) fail(s *session) {
 	if s.parks() {
-		m.parkAll(s, m.awaitsWriter(s))
+		m.parkAll(s, s.awaitsWriter())
 	} else {
 		m.failAnonymous(s)
 	}
@@ -469,92 +459,61 @@ func (m *Machine) applyQos(x *entry.Qos, answered bool) {
 	}
 	m.touch(h)
 	m.reply(h, entry.KindQos, answered)
-	m.regainAll(h)
+	h.regainAll(&m.context)
 }
 
 // confirm confirms one publish, or with EffectNacked rejects it because of queue. Consecutive
 // results of a channel are merged into one effect. It returns the effect only if it is new.
-func (m *Machine) confirm(h *channel, kind EffectKind, queue string) (begun *Effect) {
+func (h *channel) confirm(cx *context, kind EffectKind, queue string) (begun *Effect) {
 	s := h.session
 	if h.Confirm {
 		s.counters().answered(kind)
 		if s.exact() {
-			return m.confirmExact(h, kind, queue)
+			return h.confirmExact(cx, kind, queue)
 		}
 	}
-	if !h.Confirm || !m.fx.collects(s.Node) {
+	if !h.Confirm || !cx.fx.collects(s.Node) {
 		return nil
 	}
-	if m.fx.extendable(s.Node, int(s.lastEffect)) {
-		e := &m.fx.List[s.lastEffect]
+	if cx.fx.extendable(s.Node, int(s.lastEffect)) {
+		e := &cx.fx.List[s.lastEffect]
 		if e.Kind == kind && e.Session == s.ID && e.Channel == h.Number && e.Epoch == s.Epoch && e.Name == queue {
 			e.Count++
 			return nil
 		}
 	}
-	e := m.emit(s, kind, h.Number)
+	e := s.emit(cx, kind, h.Number)
 	e.Count = 1
 	e.Name = queue
 	return e
 }
 
-// takeFlight ends a delivery and frees its credit. It returns the delivery and its queue, which is
-// nil if it was deleted.
-func (m *Machine) takeFlight(h *channel, tag uint64) (ledger.Record, *queue) {
-	m.steps += stepsDelivery
-	r, _ := h.flight.Take(&m.tagPool, tag)
-	m.fingerprint -= flightHash(h, tag, &r)
-	m.touchInline(h, &h.meta)
-	v := h.session.vhost
-	q := v.queueByID(r.Queue)
-	c := v.consumerByNumber(r.Consumer)
-	unwritten := tag > h.Written
-	if r.Flags&(flagOwed|flagAgain) != 0 {
-		m.settleAgain(h, &r, tag)
-		unwritten = false
+// applyRefuse fails a channel, or for a connection error its session, because the node rejected a
+// command before logging it. The channel need not be open, because that command may have been its
+// open.
+func (m *Machine) applyRefuse(x *entry.Refuse) {
+	code := Code(x.Code)
+	if code == CodeOK || code > CodeInternalError {
+		code = CodeInternalError
 	}
-	if r.Flags&flagNoAck == 0 {
-		if q != nil {
-			q.Unacked--
-			v.unacked--
-			q.flying -= v.sizeOf(&r.Ref)
-			if q.grouped() {
-				m.releaseGroup(q, &r.Ref)
-			}
-			m.touchInline(q, &q.meta)
+	if h := m.channelOf(&x.Ref); h != nil {
+		if m.observer != nil {
+			m.observer.focus(Content{}) // the log does not have the message of a publish that its node has refused
 		}
-		m.settledOne(h, c, &r)
-	}
-	if c != nil && c.Limit == 0 && unwritten {
-		m.renew(c, &r)
-	}
-	if r.Flags&flagGathered != 0 { // the delivery was reserved for a settlement, but its channel ends first
-		h.session.reserved--
-		r.Flags &^= flagGathered
-	}
-	m.uncountFlight(h.session, r.Flags)
-	return r, q
-}
-
-// settledOne subtracts a settled delivery from the prefetch counts of its channel and consumer, and
-// lets the consumers that regain credit continue.
-func (m *Machine) settledOne(h *channel, c *consumer, r *ledger.Record) {
-	if r.Consumer == 0 {
+		m.refuse(h, x.Command, code, x.Text)
 		return
 	}
-	full := h.Limit > 0 && h.InFlight-h.Owed >= h.Limit
-	h.InFlight--
-	if full && h.InFlight-h.Owed >= h.Limit && m.has(feature.WorkBudget) {
-		full = false // the channel is still at its prefetch limit, so no other consumer gains credit
+	s := m.sessionOf(&x.Ref)
+	if s == nil || s.Failed || !code.Hard() {
+		return
 	}
-	if c != nil {
-		c.InFlight--
-		m.touchInline(c, &c.meta)
+	if h := s.channel(x.Channel); h != nil && !h.Parked {
+		return
 	}
-	switch {
-	case full: // all consumers of the channel regain credit, including c
-		m.regainAll(h)
-	case c != nil:
-		m.regain(c)
+	if e := s.emit(&m.context, EffectRefused, x.Channel); e != nil {
+		e.Command = x.Command
+		e.Code = code
+		e.Text = x.Text
 	}
+	m.fail(s)
 }

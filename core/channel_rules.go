@@ -2,12 +2,14 @@ package core
 
 import (
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/settings"
+	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // relaxedArguments are all that RabbitMQ's relaxed checks compare. They also ignore the flags of a declare.
-var relaxedArguments = []string{argumentDeadExchange, "x-dead-letter-routing-key", "x-expires", "x-max-length", "x-max-length-bytes",
-	"x-single-active-consumer", "x-message-ttl"}
+var relaxedArguments = []string{settings.ArgumentDeadExchange, "x-dead-letter-routing-key", "x-expires", "x-max-length",
+	"x-max-length-bytes", "x-single-active-consumer", "x-message-ttl"}
 
 // ClientRules returns the group's switches for applications.
 func (m *View) ClientRules() entry.ClientRules { return m.header.Clients }
@@ -29,9 +31,9 @@ func (s *session) defaultPrefetch() uint32 {
 
 // relaxesChecks reports whether a declare is compared with the queue only by relaxedArguments.
 func (q *queue) relaxesChecks(x *entry.QueueDeclare) bool {
-	if !q.vhost.header.Clients.RelaxedChecks || !q.set.quorum || q.Owner != 0 {
+	if !q.vhost.header.Clients.RelaxedChecks || !q.set.Quorum || q.Owner != 0 {
 		return false
 	}
-	kind, _ := argument(tableOf(x.Arguments), argumentQueueType)
-	return kind == classic.String()
+	kind, _ := settings.Argument(message.TableOf(x.Arguments), settings.ArgumentQueueType)
+	return kind == settings.Classic.String()
 }

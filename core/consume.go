@@ -4,6 +4,10 @@ import (
 	"fmt"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/internal/settings"
+	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -76,29 +80,29 @@ type consumer struct {
 }
 
 func (s *consumer) key(dst []byte) []byte {
-	return keyOf(dst, tableConsumer, uint64(s.Vhost), uint64(s.Number))
+	return codec.Key(dst, tableConsumer, uint64(s.Vhost), uint64(s.Number))
 }
 
-func (s *consumerRow) code(c *rowCoder) {
-	c.u32(&s.Vhost)
-	c.u32(&s.Number)
-	c.u32(&s.Queue)
-	c.u64(&s.Session)
-	c.u16(&s.Channel)
-	c.str(&s.Tag)
-	c.boolean(&s.NoAck)
-	c.boolean(&s.Exclusive)
-	c.i64(&s.Priority)
-	c.i64(&s.Timeout)
-	c.u32(&s.Limit)
-	c.u32(&s.InFlight)
-	c.u32(&s.Unwritten)
-	c.u64(&s.UnwrittenBytes)
-	c.u64(&s.Turn)
-	c.bytes(&s.Arguments)
-	c.boolean(&s.Claim)
-	c.u32(&s.Owed)
-	c.u64(&s.Cursor)
+func (s *consumerRow) code(c *codec.Coder) {
+	c.U32(&s.Vhost)
+	c.U32(&s.Number)
+	c.U32(&s.Queue)
+	c.U64(&s.Session)
+	c.U16(&s.Channel)
+	c.Text(&s.Tag)
+	c.Bool(&s.NoAck)
+	c.Bool(&s.Exclusive)
+	c.I64(&s.Priority)
+	c.I64(&s.Timeout)
+	c.U32(&s.Limit)
+	c.U32(&s.InFlight)
+	c.U32(&s.Unwritten)
+	c.U64(&s.UnwrittenBytes)
+	c.U64(&s.Turn)
+	c.Bytes(&s.Arguments)
+	c.Bool(&s.Claim)
+	c.U32(&s.Owed)
+	c.U64(&s.Cursor)
 	s.codeTail(c)
 }
 
@@ -113,7 +117,7 @@ const (
 	flagGathered    // of a delivery: its settlement waits in a transaction
 	flagOwed        // of a delivery: it is to be sent again
 	flagAgain       // of a delivery: it was resent, or sent on an earlier connection, so channel.Written does not apply
-	priorityShift   = 8
+	priorityShift   = ready.LaneShift
 	countShift      = 16
 	countOne        = 1 << countShift
 )
@@ -149,13 +153,13 @@ func (m *Machine) applyConsume(x *entry.Consume) {
 	m.replyNamed(h, entry.KindConsume, x.NoWait, x.Tag, 0, 0)
 	m.adopt(c)
 	served := q.Active
-	m.reviewActive(q)
+	q.reviewActive(&m.context)
 	if q.Active == served { // otherwise the change of the active consumer has already notified c
-		m.tellActive(c)
+		c.tellActive(&m.context)
 	}
-	m.regain(c)
+	c.regain(&m.context)
 	if q.stream != nil {
-		m.beginReading(c)
+		c.beginReading(&m.context)
 	}
 }
 
@@ -170,7 +174,7 @@ func (m *Machine) validateConsume(h *channel, x *entry.Consume) (q *queue, claim
 	}
 	others := q.consumers.len()
 	if h.session.Adopt != 0 || (h.session.parks() && q.stream != nil) {
-		claim = h.claimFor(q, x, m.claimCandidates(h.session, q))
+		claim = h.claimFor(q, x, h.session.claimCandidates(&m.context, q))
 	}
 	if claim != nil {
 		others--
@@ -187,23 +191,23 @@ func (m *Machine) validateConsume(h *channel, x *entry.Consume) (q *queue, claim
 		}
 	}
 	taken := q.exclusive != nil && q.exclusive != claim
-	shared := others > 0 || q.set.singleActive
-	if taken || (m.alone(q, x) && shared) {
+	shared := others > 0 || q.set.SingleActive
+	if taken || (q.alone(x) && shared) {
 		return nil, nil, CodeAccessRefused, q.vhost.named("queue", q.Name) + " in exclusive use"
 	}
-	if code, text = m.checkSharing(h, q, x, others); code != CodeOK {
+	if code, text = h.checkSharing(&m.context, q, x, others); code != CodeOK {
 		return nil, nil, code, text
 	}
-	if code, text = m.checkConsumers(h); code == CodeOK && claim == nil {
-		code, text = m.checkSessionConsumers(h.session)
+	if code, text = h.checkConsumers(&m.context); code == CodeOK && claim == nil {
+		code, text = h.session.checkConsumers(&m.context)
 	}
 	return q, claim, code, text
 }
 
 // alone reports whether a new consumer is exclusive. Quorum queues and streams ignore the exclusive
 // flag.
-func (m *Machine) alone(q *queue, x *entry.Consume) bool {
-	return x.Exclusive && !(q.set.quorum && m.has(feature.QuorumIgnoresExclusive)) && q.stream == nil
+func (q *queue) alone(x *entry.Consume) bool {
+	return x.Exclusive && !(q.set.Quorum && q.vhost.has(feature.QuorumIgnoresExclusive)) && q.stream == nil
 }
 
 // newConsumer creates a consumer. If claim, a consumer of a lost connection, is not nil, it
@@ -211,19 +215,19 @@ func (m *Machine) alone(q *queue, x *entry.Consume) bool {
 func (m *Machine) newConsumer(h *channel, q *queue, claim *consumer, x *entry.Consume) *consumer {
 	v := h.session.vhost
 	row := consumerRow{Vhost: v.Vhost, Queue: q.ID, Session: h.Session, Channel: h.Number, Tag: x.Tag, NoAck: x.NoAck,
-		Exclusive: m.alone(q, x), Timeout: none, Limit: h.Prefetch, Arguments: clone(x.Arguments)}
+		Exclusive: q.alone(x), Timeout: none, Limit: h.Prefetch, Arguments: clone(x.Arguments)}
 	if x.NoAck {
 		row.Limit = 0
 	}
-	row.Priority, _ = argumentInteger(x.Arguments, argumentPriority)
-	if limit, ok := argumentInteger(x.Arguments, argumentTimeout); ok {
+	row.Priority, _ = settings.Integer(x.Arguments, settings.ArgumentPriority)
+	if limit, ok := settings.Integer(x.Arguments, settings.ArgumentTimeout); ok {
 		row.Timeout = limit
 	}
 	if len(x.Arguments) > 0 && m.has(feature.ReleasingTimeouts) {
-		row.Action = timeoutActionOf(tableOf(x.Arguments))
+		row.Action = settings.TimeoutActionOf(message.TableOf(x.Arguments))
 	}
 	if claim != nil {
-		m.revive(claim, h, row)
+		claim.revive(&m.context, h, row)
 		return claim
 	}
 	c := &consumer{consumerRow: row}
@@ -237,15 +241,15 @@ func (m *Machine) addConsumer(c *consumer, q *queue, h *channel) {
 	v.Consumers++
 	m.touch(v)
 	c.Number = v.Consumers
-	m.linkConsumer(c, q, h)
-	m.setOverstay(q, 0)
+	c.link(&m.context, q, h)
+	q.setOverstay(&m.context, 0)
 	m.reportConsumer(c)
-	if q.set.singleActive && q.Active == 0 {
+	if q.set.SingleActive && q.Active == 0 {
 		q.Active = c.Number
 	}
 }
 
-func (m *Machine) linkConsumer(c *consumer, q *queue, h *channel) {
+func (c *consumer) link(cx *context, q *queue, h *channel) {
 	c.queue = q
 	c.channel = h
 	q.vhost.consumer[c.Number] = c
@@ -253,7 +257,7 @@ func (m *Machine) linkConsumer(c *consumer, q *queue, h *channel) {
 	h.consumers = append(h.consumers, c)
 	h.tag(c)
 	c.countReader(1)
-	m.steps += stepsObject
+	cx.steps += stepsObject
 	if c.Exclusive {
 		q.exclusive = c
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -14,7 +15,7 @@ func (q *queue) checkStreamArguments(arguments []byte) (Code, string) {
 	if !q.vhost.has(feature.StreamConsumerArguments) {
 		return CodeOK, ""
 	}
-	for _, f := range tableOf(arguments) {
+	for _, f := range message.TableOf(arguments) {
 		if !strings.HasPrefix(f.Key, "x-stream-") {
 			continue
 		}

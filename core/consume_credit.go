@@ -1,6 +1,9 @@
 package core
 
-import "github.com/understudy-mq/understudy/core/entry"
+import (
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
+)
 
 // grant is a channel's AMQP 1.0 credit, as a cumulative count of deliveries. It applies in addition
 // to the prefetch and the window of unwritten deliveries.
@@ -21,12 +24,12 @@ func (g *grant) give() {
 
 // code encodes or decodes a channel's AMQP 1.0 credit. It writes nothing for a channel that uses
 // none, unless more fields follow, so that its row keeps the format of version 0.1.0.
-func (g *grant) code(c *rowCoder, more bool) {
-	if !c.tail(more || *g != grant{}) {
+func (g *grant) code(c *codec.Coder, more bool) {
+	if !c.Tail(more || *g != grant{}) {
 		return
 	}
-	c.u64(&g.Granted)
-	c.u64(&g.Given)
+	c.U64(&g.Granted)
+	c.U64(&g.Given)
 }
 
 func (m *Machine) applyCredit(x *entry.Credit) {
@@ -36,13 +39,13 @@ func (m *Machine) applyCredit(x *entry.Credit) {
 	}
 	h.Granted = x.Count + 1
 	m.touch(h)
-	m.regainAll(h)
+	h.regainAll(&m.context)
 	if !x.Drain && !x.Echo {
 		return
 	}
 	m.serve() // the reply must follow the deliveries that the credit allows
 	left, none := h.waiting()
-	if x.Drain && none && !m.awaitsSidecar(h) {
+	if x.Drain && none && !h.awaitsSidecar(&m.context) {
 		h.Given = max(h.Given, x.Count)
 	}
 	if e := m.reply(h, entry.KindCredit, false); e != nil {
@@ -53,9 +56,9 @@ func (m *Machine) applyCredit(x *entry.Credit) {
 
 // awaitsSidecar reports whether messages may wait behind their groups only until a sidecar acknowledges the deliveries of
 // a presettled link. A drain that ended now would leave them in the queue.
-func (m *Machine) awaitsSidecar(h *channel) bool {
+func (h *channel) awaitsSidecar(cx *context) bool {
 	for _, c := range h.consumers {
-		if c.queue.grouped() && c.InFlight > c.Owed && c.queue.ready.len() > 0 && m.presettled(h, c.Arguments) {
+		if c.queue.grouped() && c.InFlight > c.Owed && c.queue.ready.Len() > 0 && h.presettled(cx, c.Arguments) {
 			return true
 		}
 	}
@@ -69,14 +72,14 @@ func (h *channel) tellCredit(e *Effect) {
 
 // tellActive notifies a consumer whether it is the single active one of its quorum queue. Only AMQP
 // 1.0 can express that.
-func (m *Machine) tellActive(c *consumer) {
+func (c *consumer) tellActive(cx *context) {
 	h, q := c.channel, c.queue
-	if h.Granted == 0 || h.Dead || !q.set.singleActive || !q.set.quorum {
+	if h.Granted == 0 || h.Dead || !q.set.SingleActive || !q.set.Quorum {
 		return
 	}
-	if e := m.emit(h.session, EffectActive, h.Number); e != nil {
+	if e := h.session.emit(cx, EffectActive, h.Number); e != nil {
 		if e.Active = q.Active == c.Number; e.Active {
-			e.Messages = uint32(q.ready.len())
+			e.Messages = uint32(q.ready.Len())
 		}
 		h.tellCredit(e)
 	}

@@ -2,22 +2,21 @@ package core
 
 import (
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
 // wait schedules a queue to be served at the end of the command, if it has ready messages and
 // either a consumer with credit or a length limit to enforce.
-func (m *Machine) wait(q *queue) {
-	if (q.first != nil || q.trims) && q.ready.len() > 0 {
-		m.await(q)
+func (q *queue) wait(cx *context) {
+	if (q.first != nil || q.trims) && q.ready.Len() > 0 {
+		q.await(cx)
 	}
 }
 
-func (m *Machine) await(q *queue) {
+func (q *queue) await(cx *context) {
 	if !q.waiting {
 		q.waiting = true
-		m.waiting = append(m.waiting, q)
+		cx.waiting = append(cx.waiting, q)
 	}
 }
 
@@ -53,21 +52,21 @@ func (m *Machine) feed(q *queue) {
 		m.feedGroups(q)
 		return
 	}
-	for q.first != nil && q.ready.len() > 0 {
+	for q.first != nil && q.ready.Len() > 0 {
 		if m.commandSpent() {
-			m.leaveBehind(q)
+			q.leaveBehind(&m.context)
 			return
 		}
 		if q.notes.Len() > 0 && !m.expireHead(q) {
-			if q.lettersPaused() && q.ready.len() > 0 { // the timer of a paused queue ignores expiry
-				m.leaveBehind(q)
+			if q.lettersPaused() && q.ready.Len() > 0 { // the timer of a paused queue ignores expiry
+				q.leaveBehind(&m.context)
 			}
 			return
 		}
 		c := q.first
 		if q.vhost.sizeLimits > 0 {
 			var steps int
-			c, steps = m.nextFitting(q)
+			c, steps = q.nextFitting()
 			m.steps += steps
 			if c == nil {
 				return
@@ -78,97 +77,17 @@ func (m *Machine) feed(q *queue) {
 		if !c.hasRoom() {
 			continue
 		}
-		m.deliver(q, c, m.takeReady(q))
+		m.deliver(q, c, q.takeReady(&m.context))
 		if c.hasRoom() {
 			m.steps += q.join(c)
 		}
 	}
 }
 
-// takeReady takes the first ready message of a queue.
-func (m *Machine) takeReady(q *queue) ready.Ref { return m.takeFrom(q, q.ready.top()) }
-
-// takeFrom takes the first ready message of a lane.
-func (m *Machine) takeFrom(q *queue, lane *ready.List) ready.Ref {
-	r := q.ready.pop(&m.queuePool, lane)
-	m.taken(q, &r)
-	return r
-}
-
-// taken updates the counts and the fingerprint after a ready message was removed from its queue.
-func (m *Machine) taken(q *queue, r *ready.Ref) {
-	q.vhost.ready--
-	m.steps += stepsVisit
-	m.fingerprint -= readyHash(q, r)
-	q.bytes -= q.vhost.sizeOf(r)
-	if q.vhost.isPulled(r) {
-		q.pulled--
-	} else {
-		q.bodies -= q.bodyOf(r)
-	}
-	if q.Slack != nil {
-		m.shrinkSlack(q)
-	}
-	if q.grouped() {
-		m.leaveGroup(q, r)
-	} else if m.header.Relaxes {
-		m.drawReserve(q, r)
-	}
-	m.touchInline(q, &q.meta)
-}
-
-// fly records a delivery of r in the channel's ledger, and returns its tag. c is nil for a get.
-func (m *Machine) fly(h *channel, q *queue, c *consumer, r ready.Ref, noAck bool) (tag uint64) {
-	m.countDelivery()
-	m.countFlight(h.session, noAck)
-	rec := ledger.Record{Ref: r, Queue: q.ID}
-	if c != nil {
-		rec.Consumer = c.Number
-	}
-	if noAck {
-		rec.Flags |= flagNoAck
-		m.releaseKey(q, &r) // the client may publish the key again before the delivery is reported as written
-	} else {
-		q.Unacked++
-		q.vhost.unacked++
-		q.flying += q.vhost.sizeOf(&r)
-	}
-	tag = h.flight.Add(&m.tagPool, rec)
-	m.fingerprint += flightHash(h, tag, &rec)
-	if m.observer != nil {
-		m.observer.delivered(h, rec)
-	}
-	h.LastTag = tag
-	if !noAck {
-		m.flown(h, q, c, tag)
-	}
-	m.touchInline(h, &h.meta)
-	return tag
-}
-
-// assign records a delivery to a consumer, and returns its tag.
-func (m *Machine) assign(q *queue, c *consumer, r ready.Ref) (tag uint64) {
-	h := c.channel
-	tag = m.fly(h, q, c, r, c.NoAck)
-	h.session.counters().of(q).delivered(&q.counters, c.NoAck, q.vhost.redelivered(&r))
-	m.tries(q, r.Number)
-	h.Served = c.Number
-	h.give()
-	if !c.NoAck {
-		c.InFlight++
-		h.InFlight++
-	}
-	if c.windowed() {
-		c.Unwritten++
-		c.UnwrittenBytes += uint64(r.Size)
-	}
-	return tag
-}
-
 func (m *Machine) deliver(q *queue, c *consumer, r ready.Ref) {
 	h := c.channel
 	tag := m.assign(q, c, r)
-	if e := m.emit(h.session, EffectDelivered, h.Number); e != nil {
+	if e := h.session.emit(&m.context, EffectDelivered, h.Number); e != nil {
 		e.Name, e.Tag, e.NoAck, e.Windowed = c.Tag, tag, c.NoAck, c.windowed()
 		m.describeTo(e, c, &r)
 		if h.session.exact() {
@@ -182,10 +101,10 @@ func (m *Machine) deliver(q *queue, c *consumer, r ready.Ref) {
 func (m *Machine) describeTo(e *Effect, c *consumer, r *ready.Ref) {
 	m.describe(e, c.queue, r)
 	if len(c.Arguments) > 0 {
-		m.describeToMover(e, c, r)
+		c.describeToMover(&m.context, e, r)
 	}
 	if r.Flags&flagNoted != 0 && c.channel.session.subscriber != nil {
-		m.describeExpiry(e, c.queue, r)
+		c.queue.describeExpiry(e, r)
 	}
 }
 
@@ -194,11 +113,11 @@ func (m *Machine) describe(e *Effect, q *queue, r *ready.Ref) {
 	e.Redelivered = q.vhost.redelivered(r)
 	m.locate(&e.Content, q.vhost, r)
 	if r.Flags&^(flagRedelivered|flagInPieces) != 0 {
-		e.Extra = m.extraOf(q, r)
+		e.Extra = q.extraOf(r)
 		e.Grouped = q.grouped() // such a queue's messages all have flagNoted
 	}
 	if m.follows() {
-		m.delivers(e, q, r.Number)
+		q.delivers(&m.context, e, r.Number)
 	}
 	if q.vhost.taps > 0 {
 		m.tapDelivery(e, q)
@@ -218,7 +137,7 @@ func (m *Machine) applyGet(x *entry.Get) {
 		m.refuse(h, entry.KindGet, code, text)
 		return
 	}
-	m.use(q)
+	q.use(&m.context)
 	if h.OwedGets > 0 {
 		m.steps += h.flight.Len() * stepsVisit
 		m.returnOwedGets(h, q)
@@ -229,28 +148,28 @@ func (m *Machine) applyGet(x *entry.Get) {
 		return
 	}
 	some := !m.pausesGet(h.session, q) && !q.Paused && m.hasMessageFor(h, q)
-	m.wait(q) // the messages after the expired ones may now be deliverable
+	q.wait(&m.context) // the messages after the expired ones may now be deliverable
 	if !some {
 		h.session.counters().of(q).GotEmpty++
 		q.counters.GotEmpty++
-		if e := m.emit(h.session, EffectGetEmpty, h.Number); e != nil {
+		if e := h.session.emit(&m.context, EffectGetEmpty, h.Number); e != nil {
 			e.Command = entry.KindGet
 		}
 		return
 	}
-	if code, text := m.checkGet(h); code != CodeOK {
+	if code, text := h.checkGet(&m.context); code != CodeOK {
 		m.refuse(h, entry.KindGet, code, text)
 		return
 	}
-	r := m.takeFor(h, q, x.NoAck)
+	r := q.takeFor(&m.context, h, x.NoAck)
 	m.got(h, q, m.fly(h, q, nil, r, x.NoAck), &r, x.NoAck)
 }
 
 func (m *Machine) got(h *channel, q *queue, tag uint64, r *ready.Ref, noAck bool) {
 	h.session.counters().of(q).got(&q.counters, noAck, q.vhost.redelivered(r))
 	m.tries(q, r.Number)
-	if e := m.emit(h.session, EffectGot, h.Number); e != nil {
-		e.Command, e.Tag, e.NoAck, e.Messages = entry.KindGet, tag, noAck, uint32(q.ready.len())
+	if e := h.session.emit(&m.context, EffectGot, h.Number); e != nil {
+		e.Command, e.Tag, e.NoAck, e.Messages = entry.KindGet, tag, noAck, uint32(q.ready.Len())
 		m.describe(e, q, r)
 		if h.session.leased() { // for entry.Reinstate
 			e.Name = q.Name
@@ -259,4 +178,23 @@ func (m *Machine) got(h *channel, q *queue, tag uint64, r *ready.Ref, noAck bool
 			m.weighDelivery(h.session.transcript, e)
 		}
 	}
+}
+
+// leaveBehind defers a queue's remaining deliveries to a Tick.
+func (q *queue) leaveBehind(cx *context) {
+	q.Behind = true
+	cx.touch(q)
+}
+
+// catchUp makes the deliveries that earlier commands deferred because their work budget was spent.
+func (q *queue) catchUp(cx *context) {
+	q.Behind = false
+	cx.touch(q)
+	cx.steps += q.consumers.len() * stepsVisit
+	for c := range q.consumers.all() {
+		if c.Owed > 0 {
+			c.awaitResend(cx)
+		}
+	}
+	q.await(cx)
 }

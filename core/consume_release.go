@@ -5,7 +5,8 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -13,39 +14,10 @@ import (
 // consumer and requeues all its deliveries, so that their order is kept. A consumer of AMQP 0-9-1 is
 // cancelled afterwards. Any other one resumes when its client settles the requeued deliveries.
 
-// timeoutAction is the effect of an acknowledgement timeout. It is stored in rows: never renumber it.
-type timeoutAction uint8
-
-const (
-	actionUnset timeoutAction = iota
-	actionClose
-	actionRelease
-)
-
-const (
-	policyTimeoutAction   = "consumer-timeout-action"
-	argumentTimeoutAction = "x-" + policyTimeoutAction
-)
-
-var timeoutActions = map[string]timeoutAction{"close": actionClose, "release": actionRelease}
-
-// timeoutActionOf returns the action among arguments. An invalid one counts as unset, because the releases
-// that ignored the argument accepted any value.
-func timeoutActionOf(arguments message.Table) timeoutAction {
-	return timeoutActions[text(arguments, argumentTimeoutAction)]
-}
-
-func checkTimeoutAction(value any, _ message.Table) string {
-	if name, _ := value.(string); timeoutActions[name] == actionUnset {
-		return "it must be the string close or release"
-	}
-	return ""
-}
-
 // beginTimeoutActions applies the actions of the policies that a vhost stored at an older feature level.
 func (v *vhost) beginTimeoutActions() {
 	for q := range v.queues.all() {
-		if text(q.policy.argumentTable(), policyTimeoutAction)+text(q.operator.argumentTable(), policyTimeoutAction) != "" {
+		if q.policy.argumentTable().Text(settings.PolicyTimeoutAction)+q.operator.argumentTable().Text(settings.PolicyTimeoutAction) != "" {
 			v.configure(q)
 		}
 	}
@@ -53,7 +25,7 @@ func (v *vhost) beginTimeoutActions() {
 
 // lateness is the state of a consumer that concerns timeouts which leave the channel open.
 type lateness struct {
-	Action timeoutAction // from the consumer's arguments
+	Action settings.TimeoutAction // from the consumer's arguments
 
 	// OldestTag and NewestTag are the first and the last tag that a timeout took from the client. Each
 	// becomes 0 when the client settles it. Two tags stand for all, so that the row keeps its size.
@@ -64,14 +36,14 @@ type lateness struct {
 func (l *lateness) suspended() bool { return l.OldestTag|l.NewestTag != 0 }
 
 // codeTail encodes or decodes the optional end of a consumer's row.
-func (s *consumerRow) codeTail(c *rowCoder) {
+func (s *consumerRow) codeTail(c *codec.Coder) {
 	more := s.lateness != lateness{}
 	s.progress.code(c, more)
-	if c.tail(more) {
-		c.boolean(&s.Reads)
-		c.u8((*uint8)(&s.Action))
-		c.u64(&s.OldestTag)
-		c.u64(&s.NewestTag)
+	if c.Tail(more) {
+		c.Bool(&s.Reads)
+		c.U8((*uint8)(&s.Action))
+		c.U64(&s.OldestTag)
+		c.U64(&s.NewestTag)
 	}
 }
 
@@ -87,43 +59,43 @@ type lapses struct {
 }
 
 // codeTail encodes or decodes the optional end of a channel's row.
-func (h *channelRow) codeTail(c *rowCoder) {
+func (h *channelRow) codeTail(c *codec.Coder) {
 	exact := h.exactChannel != exactChannel{} || len(h.Void) > 0
 	more := h.lapses != lapses{} || exact
 	h.grant.code(c, more)
-	if c.tail(more) {
-		c.u64(&h.Lapsed)
-		c.boolean(&h.Rescan)
+	if c.Tail(more) {
+		c.U64(&h.Lapsed)
+		c.Bool(&h.Rescan)
 	}
-	if c.tail(exact) {
-		c.u64(&h.Answered)
-		c.str(&h.LastQueue)
+	if c.Tail(exact) {
+		c.U64(&h.Answered)
+		c.Text(&h.LastQueue)
 	}
 	flagged := h.Closed || h.Spoilt || h.KeptParts > 0
-	if c.tail(len(h.Void) > 0 || flagged) {
+	if c.Tail(len(h.Void) > 0 || flagged) {
 		h.codeVoid(c)
 	}
-	if c.tail(flagged) {
-		c.booleans(&h.Closed, &h.Spoilt)
+	if c.Tail(flagged) {
+		c.Bools(&h.Closed, &h.Spoilt)
 	}
-	if c.tail(h.KeptParts > 0) {
-		c.u32(&h.KeptParts)
+	if c.Tail(h.KeptParts > 0) {
+		c.U32(&h.KeptParts)
 	}
 }
 
 // staysOpen reports whether the timeout of a delivery leaves its channel open; q and c may be nil.
 // A transactional channel is closed, because its commit would succeed without the acknowledgement.
 // MQTT cannot take back a delivery.
-func (m *Machine) staysOpen(h *channel, q *queue, c *consumer) bool {
+func (h *channel) staysOpen(q *queue, c *consumer) bool {
 	switch {
-	case !m.has(feature.ReleasingTimeouts) || h.Tx || h.session.subscriber != nil || q == nil:
+	case !h.session.vhost.has(feature.ReleasingTimeouts) || h.Tx || h.session.subscriber != nil || q == nil:
 		return false
-	case c != nil && c.Action != actionUnset:
-		return c.Action == actionRelease
-	case q.set.timeoutAction != actionUnset:
-		return q.set.timeoutAction == actionRelease
+	case c != nil && c.Action != settings.ActionUnset:
+		return c.Action == settings.ActionRelease
+	case q.set.TimeoutAction != settings.ActionUnset:
+		return q.set.TimeoutAction == settings.ActionRelease
 	}
-	return q.set.quorum && m.header.Rules.TimeoutReleases
+	return q.set.Quorum && h.session.vhost.header.Rules.TimeoutReleases
 }
 
 // releaseLate requeues a delivery that has exceeded the timeout limit, or whose consumer is suspended.
@@ -139,7 +111,7 @@ func (m *Machine) releaseLate(h *channel, c *consumer, tag uint64, limit int64) 
 		c.NewestTag = max(c.NewestTag, tag)
 		m.touch(c)
 	default:
-		m.suspend(c, tag, limit)
+		c.suspend(&m.context, tag, limit)
 	}
 	h.Lapsed = max(h.Lapsed, tag)
 	m.cause = TroubleLate
@@ -148,28 +120,28 @@ func (m *Machine) releaseLate(h *channel, c *consumer, tag uint64, limit int64) 
 }
 
 // suspend stops the deliveries to a consumer whose delivery tag has exceeded the timeout limit.
-func (m *Machine) suspend(c *consumer, tag uint64, limit int64) {
+func (c *consumer) suspend(cx *context, tag uint64, limit int64) {
 	h, q := c.channel, c.queue
 	c.OldestTag = tag
 	c.NewestTag = tag
 	// A resume or a hindrance lets a newer delivery time out first. The older ones would stay with a cancelled consumer.
 	h.Rescan = h.Resumed || h.timeoutEnding(h.flight.Next(1)) == hindered
 	q.leave(c)
-	m.steps += stepsObject
-	m.touch(c)
-	m.touch(q)
+	cx.steps += stepsObject
+	cx.touch(c)
+	cx.touch(q)
 	if !c.Claim {
-		m.tellTimedOut(c, limit)
+		c.tellTimedOut(cx, limit)
 	}
 	if q.Active == c.Number {
-		m.promote(q)
+		q.promote(cx)
 	} else {
-		m.replaceActive(q)
+		q.replaceActive(cx)
 	}
 }
 
-func (m *Machine) tellTimedOut(c *consumer, limit int64) {
-	if e := m.emit(c.channel.session, EffectTimedOut, c.Channel); e != nil {
+func (c *consumer) tellTimedOut(cx *context, limit int64) {
+	if e := c.channel.session.emit(cx, EffectTimedOut, c.Channel); e != nil {
 		e.Name = c.Tag
 		e.Code = CodePreconditionFailed
 		e.Text = fmt.Sprintf(timedOutText, c.Channel, limit)
@@ -194,7 +166,7 @@ func (m *Machine) cancelSuspended(h *channel) (done bool) {
 		batch := rest[:min(len(rest), m.batchItems())]
 		rest = rest[len(batch):]
 		for _, c := range batch {
-			m.tellCancelled(c)
+			c.tellCancelled(&m.context)
 		}
 		m.removeConsumers(batch, slices.All(batch))
 		m.deleteLeft(batch, late)
@@ -210,11 +182,11 @@ func (m *Machine) mustQueue(v *vhost) bool { return v.tearingDown() && !m.inTask
 
 // settledLate notes a settlement that may cover requeued deliveries, and resumes the suspended
 // consumers that were waiting for it.
-func (m *Machine) settledLate(h *channel, x *settlement) {
+func (h *channel) settledLate(cx *context, x *settlement) {
 	if h.cancelsLate() {
 		return
 	}
-	m.steps += len(h.consumers)
+	cx.steps += len(h.consumers)
 	for _, c := range h.consumers {
 		if !c.suspended() {
 			continue
@@ -222,13 +194,13 @@ func (m *Machine) settledLate(h *channel, x *settlement) {
 		for _, tag := range [...]*uint64{&c.OldestTag, &c.NewestTag} {
 			if x.First <= *tag && *tag <= x.Last {
 				*tag = 0
-				m.touch(c)
+				cx.touch(c)
 			}
 		}
 		if !c.suspended() {
-			m.touch(c.queue)
-			m.reviewActive(c.queue)
-			m.regain(c)
+			cx.touch(c.queue)
+			c.queue.reviewActive(cx)
+			c.regain(cx)
 		}
 	}
 }

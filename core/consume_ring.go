@@ -39,30 +39,30 @@ func (c *consumer) hasRoom() bool {
 // yields reports whether a quorum queue's single active consumer must get no more deliveries,
 // because one with a higher priority waits. To keep the order, that one becomes active only when c
 // has settled all its deliveries.
-func (m *Machine) yields(c *consumer) bool {
+func (c *consumer) yields(cx *context) bool {
 	q := c.queue
-	if !q.set.singleActive || !q.set.quorum || !m.has(feature.ActiveConsumerYields) || q.Active != c.Number {
+	if !q.set.SingleActive || !q.set.Quorum || !cx.has(feature.ActiveConsumerYields) || q.Active != c.Number {
 		return false
 	}
-	m.steps += q.consumers.len()
+	cx.steps += q.consumers.len()
 	if !q.outranks(c) {
 		return false
 	}
 	if c.InFlight == 0 {
-		m.promote(q)
+		q.promote(cx)
 	}
 	return true
 }
 
 // reviewActive lets a queue's single active consumer give way to one that has begun or resumed.
-func (m *Machine) reviewActive(q *queue) {
+func (q *queue) reviewActive(cx *context) {
 	switch active := q.vhost.consumer[q.Active]; {
 	case active == nil:
 	case active.suspended():
-		m.promote(q)
-	case m.yields(active):
+		q.promote(cx)
+	case active.yields(cx):
 		q.leave(active)
-		m.touch(active)
+		cx.touch(active)
 	}
 }
 
@@ -76,10 +76,10 @@ func (q *queue) outranks(c *consumer) bool {
 
 // promote chooses a queue's single active consumer: the oldest of the highest priority. One whose
 // connection was lost is chosen only if no consumer is connected.
-func (m *Machine) promote(q *queue) {
+func (q *queue) promote(cx *context) {
 	former := q.vhost.consumer[q.Active]
 	q.Active = 0
-	m.steps += q.consumers.len()
+	cx.steps += q.consumers.len()
 	var next *consumer
 	for c := range q.consumers.all() {
 		if next == nil || c.preferredTo(next) {
@@ -91,11 +91,11 @@ func (m *Machine) promote(q *queue) {
 	}
 	if q.Active = next.Number; next != former {
 		if former != nil {
-			m.tellActive(former)
+			former.tellActive(cx)
 		}
-		m.tellActive(next)
+		next.tellActive(cx)
 	}
-	m.regain(next)
+	next.regain(cx)
 }
 
 // preferredTo reports whether c is a better single active consumer than other: it is connected and
@@ -111,47 +111,47 @@ func (c *consumer) preferredTo(other *consumer) bool {
 }
 
 // regain puts a consumer that has credit again back into its queue's round-robin order.
-func (m *Machine) regain(c *consumer) {
+func (c *consumer) regain(cx *context) {
 	if c.Turn != 0 || c.Claim || !c.credit() {
 		return
 	}
 	if c.Owed > 0 {
-		m.awaitResend(c)
+		c.awaitResend(cx)
 		return
 	}
-	if (c.queue.set.singleActive && c.queue.Active != c.Number) || m.yields(c) {
+	if (c.queue.set.SingleActive && c.queue.Active != c.Number) || c.yields(cx) {
 		return
 	}
-	m.steps += c.queue.join(c)
+	cx.steps += c.queue.join(c)
 	if c.queue.grouped() {
 		c.queue.groups.Wake(holderOf(c.channel, c.Number))
 	}
-	m.touch(c)
-	m.touch(c.queue)
-	m.wait(c.queue)
+	cx.touch(c)
+	cx.touch(c.queue)
+	c.queue.wait(cx)
 }
 
 // regainAll lets a channel's consumers receive messages again when its global prefetch has room. It
 // starts after the consumer that was served last, which would otherwise starve the others.
-func (m *Machine) regainAll(h *channel) {
+func (h *channel) regainAll(cx *context) {
 	n := len(h.consumers)
-	m.steps += n * stepsVisit
+	cx.steps += n * stepsVisit
 	at, found := slices.BinarySearchFunc(h.consumers, h.Served, func(c *consumer, n uint32) int { return cmp.Compare(c.Number, n) })
 	if found {
 		at++
 	}
 	for i := range n {
-		m.regain(h.consumers[(at+i)%n])
+		h.consumers[(at+i)%n].regain(cx)
 	}
 }
 
 // renew stops counting a delivery against its consumer's limit of unwritten deliveries, once it is
 // written to the socket or settled.
-func (m *Machine) renew(c *consumer, r *ledger.Record) {
+func (c *consumer) renew(cx *context, r *ledger.Record) {
 	c.Unwritten--
 	c.UnwrittenBytes -= uint64(r.Size)
-	m.touch(c)
-	m.regain(c)
+	cx.touch(c)
+	c.regain(cx)
 }
 
 // join puts a consumer at the end of the queue's round-robin order, and returns the work done in

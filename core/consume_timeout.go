@@ -6,6 +6,8 @@ import (
 	"sort"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -59,18 +61,18 @@ type run struct {
 	Epoch uint64 // the session's epoch when these deliveries were last sent; stored only for a resumed channel
 }
 
-// runs encodes or decodes delivery times, with their epochs if epochs is set.
-func (c *rowCoder) runs(v *[]run, epochs bool) {
+// codeRuns encodes or decodes delivery times, with their epochs if epochs is set.
+func codeRuns(c *codec.Coder, v *[]run, epochs bool) {
 	n := uint64(len(*v))
-	c.count(&n)
-	if !c.encoding {
+	c.Count(&n)
+	if !c.Encoding {
 		*v = make([]run, n)
 	}
 	for i := range *v {
-		c.u64(&(*v)[i].Tag)
-		c.i64(&(*v)[i].Stamp)
+		c.U64(&(*v)[i].Tag)
+		c.I64(&(*v)[i].Stamp)
 		if epochs {
-			c.u64(&(*v)[i].Epoch)
+			c.U64(&(*v)[i].Epoch)
 		}
 	}
 	if n == 0 {
@@ -79,22 +81,22 @@ func (c *rowCoder) runs(v *[]run, epochs bool) {
 }
 
 // flown records the time of a delivery that needs a settlement. c is nil for a get.
-func (m *Machine) flown(h *channel, q *queue, c *consumer, tag uint64) {
-	if n := len(h.Runs); n == 0 || m.header.Stamp-h.Runs[n-1].Stamp >= runMillis {
-		m.excuseSession(h.session)
-		h.beginRun(tag, m.header.Stamp)
+func (h *channel) flown(cx *context, q *queue, c *consumer, tag uint64) {
+	if n := len(h.Runs); n == 0 || cx.header.Stamp-h.Runs[n-1].Stamp >= runMillis {
+		h.session.excuse(cx)
+		h.beginRun(tag, cx.header.Stamp)
 	}
-	m.allow(h, m.header.timeoutOf(q, c))
+	h.allow(cx.header.timeoutOf(q, c))
 }
 
 // allow makes the channel's next check for late deliveries earlier, if a timeout of limit
 // milliseconds requires that.
-func (m *Machine) allow(h *channel, limit int64) {
+func (h *channel) allow(limit int64) {
 	if limit != consumerTimeout && (h.Shortest == 0 || limit < h.Shortest) {
 		h.Shortest = limit
 	}
 	if h.Checked != 0 {
-		h.Checked = min(h.Checked, m.header.Stamp+limit)
+		h.Checked = min(h.Checked, h.session.vhost.header.Stamp+limit)
 	}
 }
 
@@ -106,13 +108,13 @@ func (m *Machine) recheckTimeouts(v *vhost, limit int64) {
 	}
 }
 
-func (m *Machine) shortenTimeout(s *session, limit int64) {
-	m.steps += len(s.channels) * stepsVisit
+func (s *session) shortenTimeout(cx *context, limit int64) {
+	cx.steps += len(s.channels) * stepsVisit
 	for _, h := range s.channels {
 		if h.flight.Len() > 0 {
 			h.Checked = 0
-			m.allow(h, limit)
-			m.touch(h)
+			h.allow(limit)
+			cx.touch(h)
 		}
 	}
 }
@@ -133,8 +135,8 @@ func (h *header) timeoutOf(q *queue, c *consumer) int64 {
 	switch {
 	case c != nil && c.Timeout != none:
 		return c.Timeout
-	case q != nil && q.set.consumerExpiry != none:
-		return q.set.consumerExpiry
+	case q != nil && q.set.ConsumerExpiry != none:
+		return q.set.ConsumerExpiry
 	}
 	return h.timeout()
 }
@@ -187,16 +189,16 @@ func (h *channel) due(m *Machine) {
 // whether the search is finished.
 func (m *Machine) findLate(h *channel, t *task) (done bool) {
 	m.touch(h)
-	m.excuseSession(h.session)
+	h.session.excuse(&m.context)
 	for tag := h.flight.Next(max(t.Cursor, 1)); tag != 0; tag = h.flight.Next(tag + 1) {
 		t.Cursor = tag
-		switch action, c, limit := m.dueAction(h, tag); {
-		case action == actionClose:
+		switch action, c, limit := h.dueAction(tag); {
+		case action == settings.ActionClose:
 			m.refuseAs(h, 0, CodePreconditionFailed, fmt.Sprintf(timedOutText, h.Number, limit), h.timeoutEnding(tag))
 			return true
-		case action == actionRelease && m.mustQueue(h.session.vhost):
+		case action == settings.ActionRelease && m.mustQueue(h.session.vhost):
 			return false
-		case action == actionRelease:
+		case action == settings.ActionRelease:
 			m.releaseLate(h, c, tag, limit)
 		}
 		t.Cursor++
@@ -224,27 +226,27 @@ func (h *channel) timeoutEnding(tag uint64) ending {
 
 // dueAction returns the action that a delivery is due for, if any, with its consumer and its timeout.
 // It lowers h.Checked to the deadline of a delivery that is not late.
-func (m *Machine) dueAction(h *channel, tag uint64) (action timeoutAction, c *consumer, limit int64) {
+func (h *channel) dueAction(tag uint64) (action settings.TimeoutAction, c *consumer, limit int64) {
 	v, r := h.session.vhost, h.flight.Get(tag)
 	if r.Flags&flagNoAck != 0 {
-		return actionUnset, nil, 0
+		return settings.ActionUnset, nil, 0
 	}
 	q, c := v.queueByID(r.Queue), v.consumerByNumber(r.Consumer)
-	limit = m.header.timeoutOf(q, c)
+	limit = h.session.vhost.header.timeoutOf(q, c)
 	at := h.madeBy(tag) + limit
-	if at <= m.header.Stamp && h.timeoutEnding(tag) == hindered {
+	if at <= h.session.vhost.header.Stamp && h.timeoutEnding(tag) == hindered {
 		at += graceMillis
 	}
 	switch {
 	case c != nil && c.suspended():
-		action = actionRelease
+		action = settings.ActionRelease
 	case r.Flags&flagOwed != 0:
-	case at > m.header.Stamp:
+	case at > h.session.vhost.header.Stamp:
 		h.Checked = min(h.Checked, at)
-	case m.staysOpen(h, q, c):
-		action = actionRelease
+	case h.staysOpen(q, c):
+		action = settings.ActionRelease
 	default:
-		action = actionClose
+		action = settings.ActionClose
 	}
 	return action, c, limit
 }

@@ -2,7 +2,8 @@ package core
 
 import (
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/core/internal/annotation"
+	"github.com/understudy-mq/understudy/core/internal/settings"
 )
 
 // QueueKind is a queue's type, as an index into statistics.
@@ -17,11 +18,11 @@ const (
 	QueueKinds
 )
 
-func kindOfQueue(name string, s *settings) QueueKind {
+func kindOfQueue(name string, s *settings.Queue) QueueKind {
 	switch {
-	case s.quorum:
+	case s.Quorum:
 		return QueueQuorum
-	case s.stream:
+	case s.Stream:
 		return QueueStream
 	case isReplies(name):
 		return QueueReplies
@@ -57,25 +58,6 @@ func (t *Traffic) allCounts() []*uint64 {
 		list = append(list, &k.Delivered, &k.DeliveredNoAck, &k.Redelivered, &k.Got, &k.GotNoAck, &k.GotEmpty, &k.Acknowledged)
 	}
 	return list
-}
-
-func (m *Machine) applySetProtocol(x *entry.SetProtocol) {
-	s := m.sessionOf(&x.Ref)
-	if s == nil || !m.has(feature.ProtocolCounters) || x.Protocol >= entry.Protocols {
-		return
-	}
-	s.Protocol = x.Protocol
-	s.counted = nil
-	m.touch(s)
-}
-
-// protocol returns the protocol of the session's client. Of the AMQP clients, only those of version
-// 1.0 register a client id.
-func (s *session) protocol() entry.Protocol {
-	if s.Protocol == 0 && s.client != (client{Draining: s.Draining}) {
-		return entry.ProtocolAMQP10
-	}
-	return s.Protocol
 }
 
 // counters returns the counters for the session's vhost, node and protocol.
@@ -192,29 +174,29 @@ func (d *DeadLetters) Forwarded() (sum Buried) {
 
 // of returns the counters for a queue with a dead-letter exchange. A deleted queue, which is nil,
 // counts as classic.
-func (d *DeadLetters) of(q *queue, why reason) *Buried {
+func (d *DeadLetters) of(q *queue, why annotation.Reason) *Buried {
 	switch {
 	case q == nil:
 		return &d[QueueClassic][StrategyAtMostOnce]
-	case q.set.deadNoLoss && why != reasonMaxLength:
+	case q.set.DeadNoLoss && why != annotation.MaxLength:
 		return &d[q.kind][StrategyAtLeastOnce]
 	}
 	return &d[q.kind][StrategyAtMostOnce]
 }
 
-func (d *DeadLetters) count(q *queue, why reason) {
+func (d *DeadLetters) count(q *queue, why annotation.Reason) {
 	b := &d[q.kind][StrategyDisabled]
-	if q.set.deadLetters {
+	if q.set.DeadLetters {
 		b = d.of(q, why)
 	}
 	switch why {
-	case reasonRejected:
+	case annotation.Rejected:
 		b.Rejected++
-	case reasonExpired:
+	case annotation.Expired:
 		b.Expired++
-	case reasonMaxLength:
+	case annotation.MaxLength:
 		b.MaxLength++
-	case reasonDeliveryLimit:
+	case annotation.DeliveryLimit:
 		b.DeliveryLimit++
 	}
 }

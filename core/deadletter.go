@@ -4,8 +4,11 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/understudy-mq/understudy/core/internal/annotation"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/internal/route"
+	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -24,20 +27,20 @@ type letterRow struct {
 	ToKey  string
 }
 
-func (l *letterRow) code(c *rowCoder) {
-	c.i64(&l.Died)
-	c.u8(&l.Reason)
-	c.str(&l.From)
-	c.boolean(&l.Keyed)
-	c.str(&l.ToKey)
+func (l *letterRow) code(c *codec.Coder) {
+	c.I64(&l.Died)
+	c.U8(&l.Reason)
+	c.Text(&l.From)
+	c.Bool(&l.Keyed)
+	c.Text(&l.ToKey)
 }
 
 // deadLetter disposes of a rejected, expired or dropped message, and dead-letters it if its queue
 // has a dead-letter exchange.
-func (m *Machine) deadLetter(q *queue, r *ready.Ref, why reason) {
+func (m *Machine) deadLetter(q *queue, r *ready.Ref, why annotation.Reason) {
 	m.noteDeath(q, r, why)
-	if q.set.deadLetters && !q.vhost.Deleted {
-		x := m.letterOf(q, r, why)
+	if q.set.DeadLetters && !q.vhost.Deleted {
+		x := q.letterOf(&m.context, r, why)
 		if missing := m.post(q, &x); missing != nothing {
 			m.keepLetter(q.vhost, &x, missing)
 			return
@@ -47,24 +50,24 @@ func (m *Machine) deadLetter(q *queue, r *ready.Ref, why reason) {
 }
 
 // noteDeath counts and traces the end of a message in its queue.
-func (m *Machine) noteDeath(q *queue, r *ready.Ref, why reason) {
+func (m *Machine) noteDeath(q *queue, r *ready.Ref, why annotation.Reason) {
 	if m.observer != nil {
 		m.observer.died(q, *r, why)
 	}
 	m.releaseKey(q, r) // the dead letter may wait, or return to this queue
 	switch why {
-	case reasonExpired:
-		m.ends(StepExpired, q.vhost, r, q.ID, "")
-	case reasonMaxLength:
-		m.ends(StepDropped, q.vhost, r, q.ID, TroubleQueueFull)
-	case reasonDeliveryLimit:
-		m.ends(StepDropped, q.vhost, r, q.ID, TroubleDeliveryLimit)
+	case annotation.Expired:
+		q.vhost.ends(&m.context, StepExpired, r, q.ID, "")
+	case annotation.MaxLength:
+		q.vhost.ends(&m.context, StepDropped, r, q.ID, TroubleQueueFull)
+	case annotation.DeliveryLimit:
+		q.vhost.ends(&m.context, StepDropped, r, q.ID, TroubleDeliveryLimit)
 	}
 	q.vhost.deadLettered.count(q, why)
 }
 
-func (m *Machine) letterOf(q *queue, r *ready.Ref, why reason) delayedRow {
-	m.steps += stepsLetter
+func (q *queue) letterOf(cx *context, r *ready.Ref, why annotation.Reason) delayedRow {
+	cx.steps += stepsLetter
 	x := delayedRow{
 		Vhost:     q.Vhost,
 		Queue:     q.ID,
@@ -75,9 +78,9 @@ func (m *Machine) letterOf(q *queue, r *ready.Ref, why reason) delayedRow {
 		Body:      q.bodyOf(r),
 		Reports:   q.Holds,
 		Skips:     q.vhost.carried(q.Shuns),
-		letterRow: letterRow{Died: max(m.header.Stamp, 1), Reason: uint8(why), From: q.Name},
+		letterRow: letterRow{Died: max(cx.header.Stamp, 1), Reason: uint8(why), From: q.Name},
 	}
-	if why == reasonExpired {
+	if why == annotation.Expired {
 		x.Overdue = q.overdueFor(r)
 	}
 	q.address(&x)
@@ -86,9 +89,9 @@ func (m *Machine) letterOf(q *queue, r *ready.Ref, why reason) delayedRow {
 
 // address sets a dead letter's exchange and routing key from the queue's settings.
 func (q *queue) address(x *delayedRow) {
-	x.Exchange = q.set.deadExchange
-	x.Keyed = q.set.hasDeadKey
-	x.ToKey = q.set.deadKey
+	x.Exchange = q.set.DeadExchange
+	x.Keyed = q.set.HasDeadKey
+	x.ToKey = q.set.DeadKey
 }
 
 // missingPart is the reason why a dead letter must wait.
@@ -105,10 +108,10 @@ const (
 // the letter must wait.
 func (m *Machine) post(q *queue, x *delayedRow) missingPart {
 	r := x.ref()
-	if m.isFresh(q.vhost, &r) && !m.has(feature.SpreadLimit) { // with the gate, limitSpread bounds the work instead
+	if q.vhost.isFresh(&m.context, &r) && !m.has(feature.SpreadLimit) { // with the gate, limitSpread bounds the work instead
 		m.cascade++
 		if m.cascade > m.bounds.cascades {
-			return m.ifUnroutable(q, x)
+			return q.ifUnroutable(&m.context, x)
 		}
 	}
 	if q.unread > 0 { // do not overtake earlier dead letters that wait to be read
@@ -129,8 +132,8 @@ func (m *Machine) post(q *queue, x *delayedRow) missingPart {
 
 // ifUnroutable decides whether an unroutable dead letter waits or is dropped. It waits only if its
 // queue dead-letters at least once, and it did not die of overflow. q may be nil.
-func (m *Machine) ifUnroutable(q *queue, x *delayedRow) missingPart {
-	if m.has(feature.DeadLettersAwaitRoute) && q != nil && q.set.deadNoLoss && reason(x.Reason) != reasonMaxLength {
+func (q *queue) ifUnroutable(cx *context, x *delayedRow) missingPart {
+	if cx.has(feature.DeadLettersAwaitRoute) && q != nil && q.set.DeadNoLoss && annotation.Reason(x.Reason) != annotation.MaxLength {
 		return needsRoute
 	}
 	return nothing
@@ -140,12 +143,12 @@ func (m *Machine) ifUnroutable(q *queue, x *delayedRow) missingPart {
 // its record, or nil if that has not been read. It skips full queues that reject it, and queues
 // that would form a cycle without a client's reject. If the exchange is missing or the dead letter
 // cannot arrive, ifUnroutable decides whether it is dropped.
-func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) missingPart {
+func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotation.Data) missingPart {
 	if m.observer != nil {
 		m.observer.focus(x.content(v))
 	}
 	q := v.queue[x.Queue]
-	ifUnroutable := m.ifUnroutable(q, x)
+	ifUnroutable := q.ifUnroutable(&m.context, x)
 	if (x.Exchange != "" && v.exchange[x.Exchange] == nil) || v.sealed(x.Exchange) {
 		if m.observer != nil && ifUnroutable == nothing {
 			m.observer.deadLettered(v, x)
@@ -155,20 +158,20 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 	}
 	old := said
 	if a := v.annotationsOf(x.Number); a != nil {
-		old = a.annotationData
+		old = a.Data
 	}
-	if old == nil && m.has(feature.LetterHeadersFromLog) && (q == nil || !q.set.deadAlways) {
+	if old == nil && m.has(feature.LetterHeadersFromLog) && (q == nil || !q.set.DeadAlways) {
 		return needsRead
 	}
-	p := afterDeath(x, old)
-	p.EarlierFailures = m.failuresAtDeath(q, x, old)
+	p := x.afterDeath(old)
+	p.EarlierFailures = q.failuresAtDeath(&m.context, x, old)
 	key := m.screenLetter(v, x, said)
 	routes := m.routeLetter(v, x, p, old, said)
 	v.router.Screen(nil)
 	m.deadLetterRoutes = routes[:0]
-	size := p.size()
+	size := p.Size()
 	m.steps += size / 4
-	if !m.routed(v, len(routes), size+said.size()) || !m.keysFit(v, key, routes) {
+	if !v.routed(&m.context, len(routes), size+said.Size()) || !v.keysFit(&m.context, key, routes) {
 		m.holdBack(m.tooMuchRouting(v, x.Exchange))
 		return needsBudget
 	}
@@ -182,9 +185,9 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 	}
 	routes = m.skipDuplicates(v, key, m.confineLetter(v, x, routes))
 	full := false
-	noLoss := q != nil && q.set.deadNoLoss
+	noLoss := q != nil && q.set.DeadNoLoss
 	ring := false
-	cycles := cyclesOf(p.Deaths)
+	cycles := annotation.CyclesOf(p.Deaths)
 	routes = slices.DeleteFunc(routes, func(id uint32) bool {
 		to := v.queueByID(id)
 		m.steps += stepsVisit
@@ -199,7 +202,7 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 	if ring && p.Spread == 0 && m.has(feature.SpreadLimit) { // on first entering a loop, count one copy per looping queue
 		p.Spread = spreadOf(countQueues(v, routes, (*queue).diesAlone))
 	}
-	routes, p.Spread = m.limitSpread(v, x.Exchange, routes, p.Spread, (*queue).diesAlone)
+	routes, p.Spread = v.limitSpread(&m.context, x.Exchange, routes, p.Spread, (*queue).diesAlone)
 	held := v.router.Held()
 	if ifUnroutable != nothing && (full || (len(routes)+len(held) == 0 && !key.absorbed())) {
 		return ifUnroutable
@@ -222,24 +225,24 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 }
 
 // deliverLetter enters a dead letter into its queues. meta has only its keys.
-func (m *Machine) deliverLetter(v *vhost, x *delayedRow, p *annotationData, routes []uint32, meta messageMeta) {
-	v.deadLettered.of(v.queue[x.Queue], reason(x.Reason)).Arrived++
-	m.freshen(v)
+func (m *Machine) deliverLetter(v *vhost, x *delayedRow, p *annotation.Data, routes []uint32, meta messageMeta) {
+	v.deadLettered.of(v.queue[x.Queue], annotation.Reason(x.Reason)).Arrived++
+	v.freshen(&m.context)
 	v.Messages++
 	m.touch(v)
 	n := ready.Ref{Number: v.Messages, Loc: uint64(x.Loc), Size: x.Size, Flags: v.letterFlags(x)}
 	if t := v.tracedBy(x.Number); t != nil {
-		m.dies(t, x.Queue, len(routes), n.Number)
+		t.dies(&m.context, x.Queue, len(routes), n.Number)
 	}
 	m.putSideData(v, &n, len(routes), sideData{of: x.Number, queue: x.Queue, annotations: p})
 	meta.rank = rank{p.Priority, p.Lowest}
 	meta.ttl = none
 	meta.body = x.Body
 	for _, id := range routes {
-		m.live.add(n.Loc, n.Size)
+		m.live.Add(n.Loc, n.Size)
 		to := v.queueByID(id)
 		if m.excusesLetter(to, x) {
-			m.addSlack(to, n.Number, x.Body)
+			to.addSlack(&m.context, n.Number, x.Body)
 		}
 		m.enter(to, n, &meta)
 	}
@@ -248,57 +251,17 @@ func (m *Machine) deliverLetter(v *vhost, x *delayedRow, p *annotationData, rout
 // turnsAway reports whether a full queue rejects a dead letter. A queue that would dead-letter it
 // again accepts it instead, which loses nothing and avoids following a chain of such queues.
 func (q *queue) turnsAway(body uint64) bool {
-	return q.refuses(body) && !(q.set.overflow == rejectPublishDLX && q.set.deadLetters)
+	return q.refuses(body) && !(q.set.Overflow == settings.RejectPublishDLX && q.set.DeadLetters)
 }
 
-// afterDeath returns a message's annotations with this death added. old is its previous
-// annotations, or nil. Without them, the queue's name is taken as the original routing key.
-func afterDeath(x *delayedRow, old *annotationData) *annotationData {
-	d := Death{Queue: x.From, Reason: reasonNames[x.Reason], Count: 1, Time: x.Died / 1000, Published: true}
-	p := &annotationData{
-		Moved: true, Exchange: x.Exchange, Key: x.From, FirstQueue: x.From, FirstReason: x.Reason,
-	}
-	if old != nil {
-		p.Key = old.Key
-		p.CC = old.CC
-		p.Headers = old.Headers
-		p.NewKey = old.NewKey
-		p.Waited = old.Waited
-		p.Priority = old.Priority
-		p.Lowest = old.Lowest
-		if why := reason(x.Reason); why == reasonExpired || why == reasonMaxLength {
-			p.Spread = old.Spread
-		}
-		if old.Moved {
-			p.FirstQueue = old.FirstQueue
-			p.FirstReason = old.FirstReason
-			d.Published = false
-			d.Exchange = old.Exchange
-			d.Keys = append([]string{old.Key}, old.CC...)
-			p.Deaths = old.Deaths
-		}
-	}
-	p.Deaths = died(p.Deaths, d)
-	return p
-}
-
-// died returns a copy of deaths with d at the front. If an entry has the same queue and reason,
-// that entry is incremented and moved to the front instead.
-func died(deaths []Death, d Death) []Death {
-	at := slices.IndexFunc(deaths, func(x Death) bool { return x.Queue == d.Queue && x.Reason == d.Reason })
-	out := make([]Death, 0, len(deaths)+1)
-	if at < 0 {
-		return append(append(out, d), deaths...)
-	}
-	again := deaths[at]
-	again.Count++
-	again.Redriven = false
-	return append(append(append(out, again), deaths[:at]...), deaths[at+1:]...)
+// annotation.AfterDeath returns a dead letter's annotations. old is those that it had in its queue, or nil.
+func (x *delayedRow) afterDeath(old *annotation.Data) *annotation.Data {
+	return annotation.AfterDeath(old, x.From, x.Exchange, annotation.Reason(x.Reason), x.Died)
 }
 
 // routeLetter sets a dead letter's routing key and returns its destination queues. It sets m.unread
 // if routing needed headers that have not been read from the log.
-func (m *Machine) routeLetter(v *vhost, x *delayedRow, p, old, said *annotationData) []uint32 {
+func (m *Machine) routeLetter(v *vhost, x *delayedRow, p, old, said *annotation.Data) []uint32 {
 	var more [][]string
 	switch {
 	case x.Keyed:
@@ -310,7 +273,7 @@ func (m *Machine) routeLetter(v *vhost, x *delayedRow, p, old, said *annotationD
 	}
 	m.unread = false
 	if !m.has(feature.LetterHeadersFromLog) {
-		return m.routeKeys(v, p.Exchange, p.Key, p.tableOfHeaders, m.deadLetterRoutes[:0], more...)
+		return v.routeKeys(&m.context, p.Exchange, p.Key, p.TableOfHeaders, m.deadLetterRoutes[:0], more...)
 	}
 	reports, _ := v.reportsOfLetter(x)
 	v.router.Restrict(uint8(reports))
@@ -318,12 +281,10 @@ func (m *Machine) routeLetter(v *vhost, x *delayedRow, p, old, said *annotationD
 	p.Headers = nil
 	headers := m.noHeaders
 	if said != nil {
-		headers = said.tableOfHeaders
+		headers = said.TableOfHeaders
 	}
-	return m.routeKeys(v, p.Exchange, p.Key, headers, m.deadLetterRoutes[:0], more...)
+	return v.routeKeys(&m.context, p.Exchange, p.Key, headers, m.deadLetterRoutes[:0], more...)
 }
-
-func (t *annotationData) tableOfHeaders() message.Table { return tableOf(t.Headers) }
 
 // missingHeaders is the router's callback for a dead letter whose headers have not been read. It
 // records that they are needed.
@@ -334,11 +295,11 @@ func (m *Machine) missingHeaders() message.Table {
 
 // routeKeys appends to routes the queues that an exchange selects for key or any of the keys in
 // more.
-func (m *Machine) routeKeys(v *vhost, exchange, key string, headers func() message.Table, routes []uint32, more ...[]string) []uint32 {
+func (v *vhost) routeKeys(cx *context, exchange, key string, headers func() message.Table, routes []uint32, more ...[]string) []uint32 {
 	v.router.Seed(v.Messages)
 	keys := [][]byte{[]byte(key)}
 	for _, list := range more {
-		m.steps += len(list) * stepsCopy
+		cx.steps += len(list) * stepsCopy
 		for _, key := range list {
 			keys = append(keys, []byte(key))
 		}
@@ -350,14 +311,14 @@ func (m *Machine) routeKeys(v *vhost, exchange, key string, headers func() messa
 }
 
 // delayLetter stores a dead letter until its delay at a delayed exchange has elapsed.
-func (m *Machine) delayLetter(v *vhost, x *delayedRow, exchange string, p, old, said *annotationData) {
+func (m *Machine) delayLetter(v *vhost, x *delayedRow, exchange string, p, old, said *annotation.Data) {
 	waiting := *p
 	waiting.Headers = said.Headers
 	if !x.Keyed {
 		waiting.BCC = old.BCC
 	}
 	row := delayedRow{
-		Until:       m.header.Stamp + min(route.Wait(said.tableOfHeaders()), expiryMax),
+		Until:       m.header.Stamp + min(route.Wait(said.TableOfHeaders()), expiryMax),
 		Loc:         x.Loc,
 		Size:        x.Size,
 		Exchange:    exchange,
@@ -370,51 +331,27 @@ func (m *Machine) delayLetter(v *vhost, x *delayedRow, exchange string, p, old, 
 	}
 	if t := v.contents.of[x.Number]; t != nil {
 		row.Parts = t.Parts
-		m.live.addParts(row.Parts)
+		m.live.AddParts(row.Parts)
 	}
 	if t := v.tracedBy(x.Number); t != nil {
 		row.tracing = tracing{t.Trace, v.nextDelay()}
-		m.dies(t, x.Queue, 0, row.Origin)
+		t.dies(&m.context, x.Queue, 0, row.Origin)
 	}
-	m.live.add(uint64(row.Loc), row.Size)
+	m.live.Add(uint64(row.Loc), row.Size)
 	m.addDelay(v, row)
-}
-
-// cyclesOf returns a function that reports whether routing to a queue would be a cycle: the message
-// has died there since a client last rejected it or an operator moved it.
-func cyclesOf(deaths []Death) func(queue string) bool {
-	if at := slices.IndexFunc(deaths, func(d Death) bool { return d.Reason == reasonNames[reasonRejected] || d.Redriven }); at >= 0 {
-		deaths = deaths[:at]
-	}
-	var index map[string]bool
-	const scansMax = 8 // beyond this, a map is faster than linear searches
-	scans := 0
-	return func(queue string) bool {
-		scans++
-		if scans <= scansMax || len(deaths) <= scansMax {
-			return slices.ContainsFunc(deaths, func(d Death) bool { return d.Queue == queue })
-		}
-		if index == nil {
-			index = make(map[string]bool, len(deaths))
-			for i := range deaths {
-				index[deaths[i].Queue] = true
-			}
-		}
-		return index[queue]
-	}
 }
 
 // lettersSpent reports whether the current command has done so much work that further dead letters
 // must wait. Expiry and overflow stop earlier, and one slice of a long settlement usually stays
 // below this limit.
-func (m *Machine) lettersSpent() bool {
-	return m.steps >= m.budget.command-m.budget.message && m.has(feature.WorkBudget)
+func (cx *context) lettersSpent() bool {
+	return cx.steps >= cx.budget.command-cx.budget.message && cx.has(feature.WorkBudget)
 }
 
 // diesAlone reports whether the queue dead-letters messages by its TTL or length limit, without any
 // client action.
 func (q *queue) diesAlone() bool {
-	return q.set.deadLetters && (q.set.ttl != none || q.trims)
+	return q.set.DeadLetters && (q.set.TTL != none || q.trims)
 }
 
 func countQueues(v *vhost, routes []uint32, is func(*queue) bool) (n int) {
@@ -437,23 +374,23 @@ func spreadOf(copies int) uint32 {
 // would make n! copies. If a dead letter that has already multiplied would exceed the limit, the
 // queues that would forward it are removed from routes. It returns the remaining routes and the new
 // number of copies.
-func (m *Machine) limitSpread(v *vhost, exchange string, routes []uint32, spread uint32, passesOn func(*queue) bool) ([]uint32, uint32) {
-	if len(routes) <= 1 || !m.has(feature.SpreadLimit) {
+func (v *vhost) limitSpread(cx *context, exchange string, routes []uint32, spread uint32, passesOn func(*queue) bool) ([]uint32, uint32) {
+	if len(routes) <= 1 || !cx.has(feature.SpreadLimit) {
 		return routes, spread
 	}
-	m.steps += len(routes) * stepsVisit
+	cx.steps += len(routes) * stepsVisit
 	n := countQueues(v, routes, passesOn)
 	switch {
 	case n <= 1:
 		return routes, spread
 	case spread == 0:
 		return routes, spreadOf(n)
-	case int(spread)*n <= m.budget.spread:
+	case int(spread)*n <= cx.budget.spread:
 		return routes, spread * uint32(n)
 	}
-	m.noteOverrun(&m.work.Dropped,
+	cx.noteOverrun(&cx.work.Dropped,
 		fmt.Sprintf("copies of a dead letter were dropped at %s, because queues that dead-letter into each other "+
 			"would have multiplied it beyond the limit of %d copies: remove the loop from their bindings",
-			v.named("exchange", exchange), m.budget.spread))
+			v.named("exchange", exchange), cx.budget.spread))
 	return slices.DeleteFunc(routes, func(id uint32) bool { return passesOn(v.queueByID(id)) }), spread
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/annotation"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -79,39 +80,39 @@ func (m *Machine) keepLetter(v *vhost, x *delayedRow, missing missingPart) {
 	if missing != needsRead {
 		m.pauseAfterLetter(v, x, nil, 1)
 	}
-	x.Until = m.waitOfLetter(v, x, missing)
+	x.Until = v.waitOfLetter(x, missing)
 	m.addDelay(v, *x).markOverBudget(missing == needsBudget)
 	m.fx.Unread = m.fx.Unread || missing == needsRead
 }
 
 // waitOfLetter returns the time of a dead letter's next try, or 0 if it waits for its record to be
 // read.
-func (m *Machine) waitOfLetter(v *vhost, x *delayedRow, missing missingPart) int64 {
+func (v *vhost) waitOfLetter(x *delayedRow, missing missingPart) int64 {
 	if missing == needsRead {
 		return 0
 	}
 	if missing == needsBudget {
-		return m.nextTry(v)
+		return v.nextTry()
 	}
 	limit := int64(letterRetryMax)
 	if q := v.queue[x.Queue]; q != nil {
 		limit += int64(q.delayed.len() / 10)
 	}
-	return m.header.Stamp + min(max(m.header.Stamp-x.Died, 1000), limit)
+	return v.header.Stamp + min(max(v.header.Stamp-x.Died, 1000), limit)
 }
 
 // tryLetter tries to publish a dead letter that has waited.
-func (m *Machine) tryLetter(x *delayed, said *annotationData) {
+func (m *Machine) tryLetter(x *delayed, said *annotation.Data) {
 	v := x.vhost
 	q := v.queue[x.Queue]
-	if q != nil && q.set.deadLetters {
+	if q != nil && q.set.DeadLetters {
 		q.address(&x.delayedRow)
 	}
 	if missing := m.publishLetter(v, &x.delayedRow, said); missing != nothing {
 		m.postpone(x, missing)
 		return
 	}
-	m.endDelay(x)
+	x.end(&m.context)
 	r := x.ref()
 	m.dispose(v, q, &r)
 }
@@ -119,7 +120,7 @@ func (m *Machine) tryLetter(x *delayed, said *annotationData) {
 func (m *Machine) postpone(x *delayed, missing missingPart) {
 	m.pauseAfterLetter(x.vhost, &x.delayedRow, nil, 1)
 	x.vhost.countLetter(x, -1)
-	x.Until = m.waitOfLetter(x.vhost, &x.delayedRow, missing)
+	x.Until = x.vhost.waitOfLetter(&x.delayedRow, missing)
 	x.vhost.countLetter(x, 1)
 	m.paceLeftLetters(x)
 	x.markOverBudget(missing == needsBudget)
@@ -213,7 +214,7 @@ func (m *Machine) applyLetterRead(x *entry.LetterRead) {
 
 // readFromEntry returns a dead letter's routing data if its record is in the entry being applied,
 // and otherwise nil.
-func (m *Machine) readFromEntry(x *delayedRow) *annotationData {
+func (m *Machine) readFromEntry(x *delayedRow) *annotation.Data {
 	if x.Loc.Index() != m.index {
 		return nil
 	}
@@ -222,14 +223,14 @@ func (m *Machine) readFromEntry(x *delayedRow) *annotationData {
 }
 
 // readLetter returns a record's routing data, or nil if the record is malformed.
-func (m *Machine) readLetter(record []byte) *annotationData {
+func (m *Machine) readLetter(record []byte) *annotation.Data {
 	var r message.Record
 	if message.ParseRecord(record, &r) != nil {
 		return nil
 	}
 	x := messageMeta{}
 	x.read(r.Properties, true)
-	p := annotationDataOf(&r, x.rank)
+	p := annotation.Of(&r, x.rank.priority, x.rank.lowest)
 	p.Headers = m.fieldsOf(&r)
 	return p
 }

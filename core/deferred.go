@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -14,7 +15,7 @@ import (
 // effect is that of the commands having come later in the log: they have not been answered, each
 // session's stay in order, and those of an attachment that has ended meanwhile do nothing.
 
-const tableDeferred table = 41
+const tableDeferred codec.Table = 41
 
 // EffectBacklog says that commands of the session are deferred until its vhost's turn, or with
 // Active unset that none is deferred any more. The effect is for the session's node, which submits
@@ -54,30 +55,30 @@ type deferredCommand struct {
 }
 
 func (x *deferredCommand) key(dst []byte) []byte {
-	return keyOf(dst, tableDeferred, uint64(x.Vhost), x.Session, x.Place)
+	return codec.Key(dst, tableDeferred, uint64(x.Vhost), x.Session, x.Place)
 }
 
-func (x *deferredRow) code(c *rowCoder) {
-	c.u32(&x.Vhost)
-	c.u64(&x.Session)
-	c.u64(&x.Place)
-	c.u64(&x.Node)
-	c.u64(&x.Incarnation)
-	c.bytes(&x.Command)
-	if !c.hashing {
-		c.u64((*uint64)(&x.Loc))
+func (x *deferredRow) code(c *codec.Coder) {
+	c.U32(&x.Vhost)
+	c.U64(&x.Session)
+	c.U64(&x.Place)
+	c.U64(&x.Node)
+	c.U64(&x.Incarnation)
+	c.Bytes(&x.Command)
+	if !c.Hashing {
+		c.U64((*uint64)(&x.Loc))
 	}
-	c.u32(&x.Size)
-	c.boolean(&x.Rest)
-	c.u64(&x.Epoch)
-	if c.tail(x.task != task{} || x.Held) {
+	c.U32(&x.Size)
+	c.Bool(&x.Rest)
+	c.U64(&x.Epoch)
+	if c.Tail(x.task != task{} || x.Held) {
 		x.task.code(c, x.Held)
 	}
-	if c.tail(len(x.Parts) > 0 || x.Held) {
-		c.parts(&x.Parts)
+	if c.Tail(len(x.Parts) > 0 || x.Held) {
+		c.Parts(&x.Parts)
 	}
-	if c.tail(x.Held) {
-		c.boolean(&x.Held)
+	if c.Tail(x.Held) {
+		c.Bool(&x.Held)
 	}
 }
 
@@ -123,14 +124,14 @@ func searchVhost(list []*vhost, number uint32) (at int, ok bool) {
 	return slices.BinarySearchFunc(list, number, func(v *vhost, n uint32) int { return cmp.Compare(v.Vhost, n) })
 }
 
-func (m *Machine) loadDeferred(c *rowCoder) {
+func (m *Machine) loadDeferred(c *codec.Coder) {
 	x := &deferredCommand{meta: meta{stored: true}}
 	x.code(c)
 	if x.vhost = m.vhostOf(c, x.Vhost); x.vhost == nil {
 		return
 	}
 	if !x.wellFormed() {
-		c.fail("a waiting command is malformed")
+		c.Fail("a waiting command is malformed")
 		return
 	}
 	m.addDeferred(x)
@@ -165,7 +166,7 @@ func (m *Machine) deferCommand(v *vhost, row deferredRow) {
 		m.tellDeferred(row.Session, true)
 	}
 	if x.Size > 0 {
-		m.live.add(uint64(x.Loc), x.Size)
+		m.live.Add(uint64(x.Loc), x.Size)
 	}
 	m.work.Deferred++
 	m.steps += stepsDecode + len(row.Command)/rowBytes
@@ -174,7 +175,7 @@ func (m *Machine) deferCommand(v *vhost, row deferredRow) {
 
 func (m *Machine) tellDeferred(session uint64, waits bool) {
 	if s := m.session[session]; s != nil && s.attached() {
-		if e := m.emit(s, EffectBacklog, 0); e != nil {
+		if e := s.emit(&m.context, EffectBacklog, 0); e != nil {
 			e.Active = waits
 		}
 	}
@@ -203,7 +204,7 @@ func (m *Machine) admitNext(b []byte) (rest []byte, err error) {
 		return m.applyNext(b)
 	}
 	first := v.mayPass(session) && !m.overShare(v.Busy)
-	held := first && m.holdForOverdue(v, b)
+	held := first && v.holdForOverdue(&m.context, b)
 	if first && !held && !v.followsHeld(cmd, &m.steps) {
 		return m.applyNext(b)
 	}
@@ -303,7 +304,7 @@ func (m *Machine) workOff() {
 			if v.tearingDown() {
 				l = v.lines[teardownLine]
 				place = max(l.firstTeardown(), 0)
-			} else if m.keepWaiting(l[0], &own) {
+			} else if l[0].keepWaiting(&m.context, &own) {
 				held++
 				continue
 			}
@@ -370,9 +371,9 @@ func (m *Machine) endDeferred(x *deferredCommand) {
 		v.held = slices.DeleteFunc(v.held, func(other *deferredCommand) bool { return other == x })
 	}
 	if x.Size > 0 {
-		m.live.remove(uint64(x.Loc), x.Size)
+		m.live.Remove(uint64(x.Loc), x.Size)
 	}
-	m.live.removeParts(x.Parts)
+	m.live.RemoveParts(x.Parts)
 	if x.Kind.holdsTimers() {
 		v.timerHolds--
 	}

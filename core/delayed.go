@@ -2,8 +2,10 @@ package core
 
 import (
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/internal/route"
+	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -56,62 +58,62 @@ type delayed struct {
 	overBudget bool
 }
 
-func (x *delayed) key(dst []byte) []byte { return keyOf(dst, tableDelayed, uint64(x.Vhost), x.ID) }
+func (x *delayed) key(dst []byte) []byte { return codec.Key(dst, tableDelayed, uint64(x.Vhost), x.ID) }
 
-func (x *delayedRow) code(c *rowCoder) {
+func (x *delayedRow) code(c *codec.Coder) {
 	x.codeBeforeLoc(c)
-	if !c.hashing {
-		c.u64((*uint64)(&x.Loc))
+	if !c.Hashing {
+		c.U64((*uint64)(&x.Loc))
 	}
 	x.codeAfterLoc(c)
 }
 
-func (x *delayedRow) codeBeforeLoc(c *rowCoder) {
-	c.u32(&x.Vhost)
-	c.u64(&x.ID)
-	c.i64(&x.Until)
-	c.u32(&x.Queue)
-	c.u64(&x.Number)
+func (x *delayedRow) codeBeforeLoc(c *codec.Coder) {
+	c.U32(&x.Vhost)
+	c.U64(&x.ID)
+	c.I64(&x.Until)
+	c.U32(&x.Queue)
+	c.U64(&x.Number)
 }
 
-func (x *delayedRow) codeAfterLoc(c *rowCoder) {
-	c.u32(&x.Size)
-	c.u32(&x.Flags)
-	c.str(&x.Exchange)
-	c.i64(&x.TTL)
-	c.u64(&x.Body)
-	c.parts(&x.Parts)
+func (x *delayedRow) codeAfterLoc(c *codec.Coder) {
+	c.U32(&x.Size)
+	c.U32(&x.Flags)
+	c.Text(&x.Exchange)
+	c.I64(&x.TTL)
+	c.U64(&x.Body)
+	c.Parts(&x.Parts)
 	x.Annotations.code(c)
 	late := x.Late || x.Overdue != 0 || x.Restored
 	reports := x.Reports|x.Skips != 0 || x.Scheduled || late
 	pulled := x.transit != transit{} || reports
 	traced := x.tracing != tracing{}
-	if c.tail(x.letterRow != letterRow{} || traced || pulled) {
+	if c.Tail(x.letterRow != letterRow{} || traced || pulled) {
 		x.letterRow.code(c)
 	}
-	if c.tail(traced || pulled) {
+	if c.Tail(traced || pulled) {
 		x.tracing.code(c)
 	}
-	if c.tail(pulled) {
+	if c.Tail(pulled) {
 		x.transit.code(c)
 	}
-	if c.tail(reports) {
-		c.u8((*uint8)(&x.Reports))
+	if c.Tail(reports) {
+		c.U8((*uint8)(&x.Reports))
 	}
-	if c.tail(x.Skips != 0 || x.Scheduled || late) {
-		c.u8((*uint8)(&x.Skips))
+	if c.Tail(x.Skips != 0 || x.Scheduled || late) {
+		c.U8((*uint8)(&x.Skips))
 	}
-	if c.tail(x.Scheduled || late) {
-		c.boolean(&x.Scheduled)
+	if c.Tail(x.Scheduled || late) {
+		c.Bool(&x.Scheduled)
 	}
-	if c.tail(late) {
-		c.boolean(&x.Late)
+	if c.Tail(late) {
+		c.Bool(&x.Late)
 	}
-	if c.tail(x.Overdue != 0 || x.Restored) {
-		c.i64(&x.Overdue)
+	if c.Tail(x.Overdue != 0 || x.Restored) {
+		c.I64(&x.Overdue)
 	}
-	if c.tail(x.Restored) {
-		c.boolean(&x.Restored)
+	if c.Tail(x.Restored) {
+		c.Bool(&x.Restored)
 	}
 }
 
@@ -121,7 +123,7 @@ func (x *delayedRow) visit(visit func(message.Loc, uint32)) {
 }
 
 func (v *vhost) addDelayed(row delayedRow) *delayed {
-	row.Annotations.annotationData = v.sharing.shared(row.Annotations.annotationData)
+	row.Annotations.Data = v.sharing.Shared(row.Annotations.Data)
 	x := &delayed{delayedRow: row, vhost: v}
 	x.initTimer()
 	v.delayed.unpacked.add(x)
@@ -141,18 +143,18 @@ func (v *vhost) addDelayed(row delayedRow) *delayed {
 // initTimer orders messages that are due together by their numbers, because each is offered to consumers
 // before the next.
 func (x *delayed) initTimer() {
-	x.timer = timer{table: tableDelayed, vhost: x.Vhost, rank: x.Number, id: x.ID, owner: x}
+	x.timer = timer{Table: tableDelayed, Vhost: x.Vhost, Rank: x.Number, ID: x.ID, Owner: x}
 }
 
 // addDelay stores a delayed message. The caller must have counted its reference to the content.
 func (m *Machine) addDelay(v *vhost, row delayedRow) *delayed {
-	m.steps += stepsObject + row.Annotations.annotationData.steps() + len(row.Parts)*stepsVisit
+	m.steps += stepsObject + row.Annotations.Data.Steps() + len(row.Parts)*stepsVisit
 	v.Delayed++
 	m.touch(v)
 	row.Vhost = v.Vhost
 	row.ID = v.Delayed
 	x := v.addDelayed(row)
-	m.delayGroup(x)
+	x.delayGroup(&m.context)
 	m.touch(x)
 	if m.observer != nil {
 		m.observer.delayed(m.group, x)
@@ -160,13 +162,13 @@ func (m *Machine) addDelay(v *vhost, row delayedRow) *delayed {
 	return x
 }
 
-// endDelay ends a message's wait.
-func (m *Machine) endDelay(x *delayed) {
-	m.steps += stepsObject
+// end ends a message's wait.
+func (x *delayed) end(cx *context) {
+	cx.steps += stepsObject
 	x.vhost.countLetter(x, -1)
 	x.vhost.countDelayed(x, -1)
 	x.markOverBudget(false)
-	m.resumeGroup(x)
+	x.resumeGroup(cx)
 	if q := x.vhost.queue[x.Queue]; q != nil {
 		q.unlistDelayed(x)
 		q.inTransit -= x.inTransit()
@@ -174,7 +176,7 @@ func (m *Machine) endDelay(x *delayed) {
 	}
 	x.gone = true
 	x.vhost.delayed.remove(x)
-	m.touch(x)
+	cx.touch(x)
 }
 
 func (x *delayed) timing() *timer { return &x.timer }
@@ -196,33 +198,33 @@ func (x *delayed) due(m *Machine) {
 	}
 	v := x.vhost
 	if x.Queue != 0 {
-		m.endDelay(x)
+		x.end(&m.context)
 		q, r := v.queue[x.Queue], x.ref()
 		if x.isOwnScheduled() {
 			r = m.renumber(q, &r)
 		} else if m.excusesArrivals(q, false) {
-			m.addSlack(q, r.Number, q.bodyOf(&r))
+			q.addSlack(&m.context, r.Number, q.bodyOf(&r))
 		}
-		m.enqueue(q, r)
+		q.enqueue(&m.context, r)
 		return
 	}
-	p := x.Annotations.annotationData
-	key := m.keyOfAnnotated(v, &x.delayedRow, p)
+	p := x.Annotations.Data
+	key := v.keyOfAnnotated(&m.context, &x.delayedRow, p)
 	v.screen(key, true)
 	v.router.Waited(true)
-	routes := m.routeKeys(v, x.Exchange, p.Key, p.tableOfHeaders, m.laterRoutes[:0], p.CC, p.BCC)
+	routes := v.routeKeys(&m.context, x.Exchange, p.Key, p.TableOfHeaders, m.laterRoutes[:0], p.CC, p.BCC)
 	m.laterRoutes = routes
 	v.router.Waited(false)
 	v.router.Screen(nil)
-	if !m.routed(v, weighCopies(len(routes), m.keptDue(p)), 0) || !m.keysFit(v, key, routes) {
+	if !v.routed(&m.context, weighCopies(len(routes), m.keptDue(p)), 0) || !v.keysFit(&m.context, key, routes) {
 		m.holdBack(m.tooMuchRouting(v, x.Exchange))
-		x.Until = m.nextTry(v)
+		x.Until = v.nextTry()
 		m.touch(x)
 		return
 	}
-	m.endDelay(x)
+	x.end(&m.context)
 	m.arrive(x, key, routes)
-	m.live.remove(uint64(x.Loc), x.Size)
+	m.live.Remove(uint64(x.Loc), x.Size)
 	if x.Restored && v.delayedRestored == 0 { // the queues that awaited such messages can expire again
 		m.passOver(v, passSpare, 0)
 	}
@@ -236,43 +238,43 @@ func (m *Machine) arrive(x *delayed, key *messageKey, routes []uint32) {
 	routes = m.skipDuplicates(x.vhost, key, m.skipReportQueues(x.vhost, routes, x.Skips))
 	spread := x.Annotations.Spread
 	if x.Annotations.Moved { // a dead letter loops if its queues dead-letter to this exchange again
-		back := func(q *queue) bool { return q.diesAlone() && q.set.deadExchange == x.Exchange }
-		routes, spread = m.limitSpread(x.vhost, x.Exchange, routes, spread, back)
+		back := func(q *queue) bool { return q.diesAlone() && q.set.DeadExchange == x.Exchange }
+		routes, spread = x.vhost.limitSpread(&m.context, x.Exchange, routes, spread, back)
 	}
 	if len(routes) == 0 {
 		m.concludeKey(x.vhost, key, 0)
 		if m.observer != nil && !key.absorbed() {
 			m.observer.unroutable(x.vhost, x.Exchange, false)
 		}
-		m.strays(x)
-		m.live.removeParts(x.Parts)
+		x.strays(&m.context)
+		m.live.RemoveParts(x.Parts)
 		return
 	}
 	v := x.vhost
 	meta := messageMeta{rank: rank{x.Annotations.Priority, x.Annotations.Lowest}, ttl: x.TTL, body: x.Body, key: key}
-	meta.keys = v.keysOfRouted(x.Annotations.Key, x.Annotations.annotationData)
-	meta.due = m.keptDue(x.Annotations.annotationData)
-	with := sideData{parts: x.Parts, annotations: x.Annotations.annotationData}
+	meta.keys = v.keysOfRouted(x.Annotations.Key, x.Annotations.Data)
+	meta.due = m.keptDue(x.Annotations.Data)
+	with := sideData{parts: x.Parts, annotations: x.Annotations.Data}
 	if x.Trace != "" {
 		with.tracing = &x.tracing
 	}
 	if m.has(feature.DelaysAnywhereOnRoute) {
-		with.annotations = x.Annotations.waited()
+		with.annotations = x.Annotations.AfterDelay()
 		with.annotations.Spread = spread
 	}
 	to := destinations{routes: routes}
 	rejects := func(q *queue) bool { return !x.Restored && q.refuses(meta.body) && !m.excusesArrivals(q, x.Late) }
-	if missed := m.splitOffFull(v, &to, rejects); missed != nil {
+	if missed := v.splitOffFull(&m.context, &to, rejects); missed != nil {
 		m.turnAwayCopy(v, missed, x.Loc, x.Size, &meta, with)
 		routes = to.routes
 	}
-	m.freshen(v)
+	v.freshen(&m.context)
 	v.Messages++
 	m.touch(v)
 	r := ready.Ref{Number: v.Messages, Loc: uint64(x.Loc), Size: x.Size}
 	if x.Restored {
 		for _, id := range routes {
-			m.addRestored(v.queueByID(id), r.Number, meta.body)
+			v.queueByID(id).addRestored(&m.context, r.Number, meta.body)
 		}
 	} else if !m.makeRoom(v, routes, r.Number, meta.body, x.Late) {
 		m.turnAway(v, routes, r, &meta, with)
@@ -287,22 +289,10 @@ func (x *delayedRow) ref() ready.Ref {
 	return ready.Ref{Number: x.Number, Loc: uint64(x.Loc), Size: x.Size, Flags: x.Flags}
 }
 
-// waited returns a message's annotations after its delay: marked as delayed, and without the
-// headers that were kept for routing.
-func (t *annotationData) waited() *annotationData {
-	p := *t
-	p.Headers = nil
-	p.Waited = true
-	if p.Moved {
-		p.BCC = nil
-	}
-	return &p
-}
-
 // heldBack returns the exchanges that delay a publish, usually none, and the delay in
 // milliseconds.
-func (m *Machine) heldBack(v *vhost, p *publication) (exchanges []string, wait int64) {
-	if m.has(feature.DelaysAnywhereOnRoute) {
+func (v *vhost) heldBack(p *publication) (exchanges []string, wait int64) {
+	if v.has(feature.DelaysAnywhereOnRoute) {
 		if exchanges = v.router.Held(); len(exchanges) > 0 {
 			wait = min(route.Wait(p.parseHeaders()), expiryMax)
 		}
@@ -330,13 +320,13 @@ func (m *Machine) delay(s *session, exchange string, p *publication) {
 		Body:        p.body,
 		Parts:       p.parts,
 		Skips:       v.carried(s.Barred),
-		Annotations: annotationsRow{sideRow{Vhost: v.Vhost}, m.newAnnotations(v, p, true)},
+		Annotations: annotationsRow{sideRow{Vhost: v.Vhost}, p.newAnnotations(&m.context, v, true)},
 	}
 	if p.traced != nil {
 		row.tracing = *p.traced
 	}
-	m.live.add(uint64(row.Loc), row.Size)
-	m.live.addParts(p.parts)
+	m.live.Add(uint64(row.Loc), row.Size)
+	m.live.AddParts(p.parts)
 	m.addDelay(v, row)
 }
 
@@ -344,13 +334,13 @@ func (m *Machine) delay(s *session, exchange string, p *publication) {
 func (q *queue) retryAfter(flags uint32, outcome entry.Outcome) int64 {
 	s := q.set
 	failed := outcome == entry.Modified
-	exempt := (s.retry == retryFailed && !failed) || (s.retry == retryReturned && failed)
-	if s.retry == retryNone || exempt {
+	exempt := (s.Retry == settings.RetryFailed && !failed) || (s.Retry == settings.RetryReturned && failed)
+	if s.Retry == settings.RetryNone || exempt {
 		return 0
 	}
-	wait := s.retryMin * int64(max(flags>>countShift, 1))
-	if s.retryMax != none {
-		wait = min(wait, s.retryMax)
+	wait := s.RetryMin * int64(max(flags>>countShift, 1))
+	if s.RetryMax != none {
+		wait = min(wait, s.RetryMax)
 	}
 	return min(wait, expiryMax)
 }
@@ -388,7 +378,7 @@ func (m *Machine) dropDelayed(q *queue) (n int) {
 func (x *delayed) droppable() bool { return (!x.isUnread() && x.To == 0) || x.vhost.Deleted }
 
 func (m *Machine) dropOneDelayed(q *queue, x *delayed) {
-	m.endDelay(x)
+	x.end(&m.context)
 	r := x.ref()
 	if m.observer != nil {
 		m.observer.removed(q, r)

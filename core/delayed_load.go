@@ -1,6 +1,8 @@
 package core
 
 import (
+	"github.com/understudy-mq/understudy/core/internal/annotation"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
 )
@@ -10,7 +12,7 @@ import (
 
 // loading is the state that a Machine has only between New and Loaded.
 type loading struct {
-	decoder rowCoder
+	decoder codec.Coder
 	delayed *delayedView // nil before the first delayed message
 	hashes  uint64       // the sum of the hashes of the packed delayed messages
 }
@@ -19,24 +21,24 @@ type loading struct {
 // and no part of it may be kept.
 type delayedView struct {
 	delayed
-	data annotationData
+	data annotation.Data
 
 	row                 []byte
 	beforeLoc, afterLoc []byte // parts of row
 }
 
 // decode replaces the view by that of the next row.
-func (x *delayedView) decode(c *rowCoder) {
-	x.data = annotationData{}
-	x.delayedRow = delayedRow{Exchange: x.Exchange, Annotations: annotationsRow{annotationData: &x.data}}
-	c.borrowing = true
-	x.row = c.buf
+func (x *delayedView) decode(c *codec.Coder) {
+	x.data = annotation.Data{}
+	x.delayedRow = delayedRow{Exchange: x.Exchange, Annotations: annotationsRow{Data: &x.data}}
+	c.Borrowing = true
+	x.row = c.Buf
 	x.codeBeforeLoc(c)
-	x.beforeLoc = x.row[:len(x.row)-len(c.buf)]
-	c.u64((*uint64)(&x.Loc))
-	x.afterLoc = c.buf
+	x.beforeLoc = x.row[:len(x.row)-len(c.Buf)]
+	c.U64((*uint64)(&x.Loc))
+	x.afterLoc = c.Buf
 	x.codeAfterLoc(c)
-	c.borrowing = false
+	c.Borrowing = false
 }
 
 // hashOfView is rowHash, but does not encode the row again.
@@ -44,11 +46,11 @@ func (m *Machine) hashOfView(x *delayedView) uint64 {
 	if len(x.Parts) > 0 { // they have locations too, which differ between replicas
 		return m.rowHash(&x.delayed)
 	}
-	m.coder.buf = append(append(x.key(m.coder.buf[:0]), x.beforeLoc...), x.afterLoc...)
-	return hashOfEncoded(m.coder.buf)
+	m.coder.Buf = append(append(x.key(m.coder.Buf[:0]), x.beforeLoc...), x.afterLoc...)
+	return hashOfEncoded(m.coder.Buf)
 }
 
-func (m *Machine) loadDelayed(c *rowCoder) {
+func (m *Machine) loadDelayed(c *codec.Coder) {
 	if m.loading.delayed == nil {
 		m.loading.delayed = &delayedView{}
 	}
@@ -61,17 +63,17 @@ func (m *Machine) loadDelayed(c *rowCoder) {
 	x.vhost = v
 	q := v.queue[x.Queue]
 	missing := q == nil && x.Died == 0 && x.To == 0
-	wrongPriority := q != nil && !q.ready.has(priorityOf(&ready.Ref{Flags: x.Flags}))
+	wrongPriority := q != nil && !q.ready.Has(ready.LaneOf(&ready.Ref{Flags: x.Flags}))
 	switch {
 	case x.Queue != 0 && (missing || wrongPriority):
-		c.fail("a delayed message's queue is missing, or does not support its priority")
+		c.Fail("a delayed message's queue is missing, or does not support its priority")
 	case x.ID <= v.delayed.newest():
-		c.fail("a delayed message is out of order")
+		c.Fail("a delayed message is out of order")
 	case x.packable() && v.delayed.unpacked.len() >= m.bounds.unpacked:
 		m.loadPacked(x, q)
 	default:
 		var row delayedRow // the view would keep the caller's bytes
-		row.code(&rowCoder{buf: x.row})
+		row.code(&codec.Coder{Buf: x.row})
 		v.addDelayed(row).stored = true
 	}
 }
@@ -79,7 +81,7 @@ func (m *Machine) loadDelayed(c *rowCoder) {
 // loadPacked has the result of addDelayed and packDelayed, and counts the message for Loaded. q may be nil.
 func (m *Machine) loadPacked(x *delayedView, q *queue) {
 	m.loading.hashes += m.hashOfView(x)
-	x.visit(func(loc message.Loc, size uint32) { m.live.add(uint64(loc), size) })
+	x.visit(func(loc message.Loc, size uint32) { m.live.Add(uint64(loc), size) })
 	x.vhost.countLetter(&x.delayed, 1)
 	x.vhost.countDelayed(&x.delayed, 1)
 	x.vhost.delayed.addPacked(new(m.packedRowOf(x.delayedRow)), q)
@@ -102,7 +104,7 @@ func (v *vhost) eachDelayedInQueue(visit func(*delayed)) {
 				continue
 			}
 			r := d.packed.Get(id)
-			view.decode(&rowCoder{buf: r.Texts[textRest]})
+			view.decode(&codec.Coder{Buf: r.Texts[textRest]})
 			view.restore(r)
 			x = &view.delayed
 		}

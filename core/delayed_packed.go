@@ -3,6 +3,7 @@ package core
 import (
 	"iter"
 
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/packed"
 	"github.com/understudy-mq/understudy/core/message"
 )
@@ -103,7 +104,7 @@ func (v *vhost) unpackDelayed(r *packed.Row) *delayed {
 		return v.delayed.open[r.Number]
 	}
 	x := &delayed{meta: meta{stored: true, packed: true}, vhost: v}
-	x.code(&rowCoder{buf: r.Texts[textRest]})
+	x.code(&codec.Coder{Buf: r.Texts[textRest]})
 	x.restore(r)
 	return x
 }
@@ -139,12 +140,12 @@ func (m *Machine) packedRowOf(row delayedRow) packed.Row {
 	row.Size = 0
 	row.Body = 0
 	row.Died = 0
-	row.Annotations.annotationData = new(*row.Annotations.annotationData)
+	row.Annotations.Data = new(*row.Annotations.Data)
 	row.Annotations.Key = ""
-	m.coder = rowCoder{buf: append(m.coder.buf[:0], key...), encoding: true}
+	m.coder = codec.Coder{Buf: append(m.coder.Buf[:0], key...), Encoding: true}
 	row.code(&m.coder)
-	r.Texts[textKey] = m.coder.buf[:len(key)]
-	r.Texts[textRest] = m.coder.buf[len(key):]
+	r.Texts[textKey] = m.coder.Buf[:len(key)]
+	r.Texts[textRest] = m.coder.Buf[len(key):]
 	return r
 }
 
@@ -172,7 +173,7 @@ func (m *Machine) openDelayed(v *vhost, id uint64) *delayed {
 	}
 	x.hash = m.rowHash(x)
 	x.initTimer()
-	v.delays.set(&x.timer, x.deadline())
+	v.delays.Set(&x.timer, x.deadline())
 	m.changed(x) // the next checkpoint closes it
 	return x
 }
@@ -183,8 +184,8 @@ func (m *Machine) openEarliestDelayed(v *vhost) {
 		return
 	}
 	values, id := v.delayed.packed.Lowest()
-	earliest := timer{at: int64(values[valueUntil]), table: tableDelayed, vhost: v.Vhost, rank: values[valueNumber], id: id}
-	if len(v.delays.heap) == 0 || earliest.before(v.delays.heap[0]) {
+	earliest := timer{At: int64(values[valueUntil]), Table: tableDelayed, Vhost: v.Vhost, Rank: values[valueNumber], ID: id}
+	if v.delays.Len() == 0 || earliest.Before(v.delays.Earliest()) {
 		m.openDelayed(v, id)
 	}
 }
@@ -192,7 +193,7 @@ func (m *Machine) openEarliestDelayed(v *vhost) {
 // packable reports whether a message only waits for its time, and is not the first that is due.
 func (x *delayed) packable() bool {
 	waits := !x.gone && x.Until > 0 && x.To == 0 && !x.overBudget
-	return waits && x.timer.place != 1 && x.Annotations.size() <= packedBytesMax
+	return waits && !x.timer.IsEarliest() && x.Annotations.Size() <= packedBytesMax
 }
 
 // packDelayed replaces a stored object by a packed row, if it was open or its vhost has many.
@@ -204,7 +205,7 @@ func (m *Machine) packDelayed(x *delayed) {
 	x.gone = true
 	d.remove(x)
 	x.packed = true
-	v.delays.set(&x.timer, 0)
+	v.delays.Set(&x.timer, 0)
 	q := v.queue[x.Queue]
 	if q != nil {
 		q.unlistDelayed(x)

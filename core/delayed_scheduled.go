@@ -2,13 +2,11 @@ package core
 
 import (
 	"bytes"
-	"math"
-	"strconv"
 
+	"github.com/understudy-mq/understudy/core/internal/annotation"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/internal/route"
 	"github.com/understudy-mq/understudy/core/message"
-	"github.com/understudy-mq/understudy/core/message/amqp10"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -17,67 +15,29 @@ import (
 // back, and it joins the end of the queue when it is due.
 
 const (
-	headerDeliveryTime = "x-opt-delivery-time"
-	// fieldDeliveryTime keeps the result of deliveryTimeOf for a message at a delayed exchange.
+	// fieldDeliveryTime keeps the result of route.DeliveryTimeOf for a message at a delayed exchange.
 	fieldDeliveryTime = route.PropertyPrefix + "delivery_time"
 	// stepsSchedule is the further cost of a copy that is scheduled.
 	stepsSchedule = stepsObject + stepsRow
 )
 
-// deliveryTimeOf returns the time that a publisher has set, in Unix milliseconds, or 0.
-func deliveryTimeOf(r *message.Record) int64 {
-	encoded := message.Header(r.Properties, headerDeliveryTime)
-	if len(encoded) == 0 {
-		return 0
-	}
-	switch value := message.Value(encoded).(type) {
-	case string: // STOMP has only texts
-		at, _ := strconv.ParseInt(value, 10, 64)
-		return at
-	case float64: // JavaScript's clients send large numbers in this form
-		if value > 0 {
-			return int64(min(value, 1<<62))
-		}
-		return 0
-	case message.Timestamp:
-		return max(int64(min(value, math.MaxInt64/1000))*1000, annotatedDeliveryTime(r))
-	default:
-		at, _ := message.Integer(value)
-		return at
-	}
-}
-
-// annotatedDeliveryTime returns the timestamp in the annotations of AMQP 1.0, or 0. Its copy among the
-// headers has only whole seconds.
-func annotatedDeliveryTime(r *message.Record) int64 {
-	var h amqp10.Head
-	if r.Form == message.FormAMQP091 || amqp10.ParseSections(r.Sections, &h) != nil {
-		return 0
-	}
-	parsed, _ := amqp10.Parse(h.MessageAnnotations) // nil if there are none
-	annotations, _ := parsed.(amqp10.Map)
-	value, _ := annotations.Get(headerDeliveryTime)
-	at, _ := value.(amqp10.Timestamp)
-	return int64(at)
-}
-
 // dueOf returns a message's delivery time if that is in the future, and otherwise 0.
-func (m *Machine) dueOf(r *message.Record) int64 {
-	if !m.has(feature.ScheduledMessages) {
+func (g *groupWide) dueOf(r *message.Record) int64 {
+	if !g.has(feature.ScheduledMessages) {
 		return 0
 	}
-	if at := deliveryTimeOf(r); at > m.header.Stamp {
+	if at := route.DeliveryTimeOf(r); at > g.header.Stamp {
 		return at
 	}
 	return 0
 }
 
 // keptDue returns the delivery time of a message at a delayed exchange, or 0. A dead letter has none.
-func (m *Machine) keptDue(t *annotationData) int64 {
+func (m *Machine) keptDue(t *annotation.Data) int64 {
 	if t.Moved || !m.has(feature.ScheduledMessages) || !bytes.Contains(t.Headers, []byte(fieldDeliveryTime)) {
 		return 0
 	}
-	value, _ := t.tableOfHeaders().Get(fieldDeliveryTime)
+	value, _ := t.TableOfHeaders().Get(fieldDeliveryTime)
 	at, _ := message.Integer(value)
 	return at
 }
@@ -93,8 +53,8 @@ func weighCopies(copies int, due int64) int {
 
 // enqueueAt adds a new message to a queue, or schedules it.
 func (m *Machine) enqueueAt(q *queue, r ready.Ref, due int64) {
-	if due == 0 || due <= m.header.Stamp || !q.set.quorum {
-		m.enqueue(q, r)
+	if due == 0 || due <= m.header.Stamp || !q.set.Quorum {
+		q.enqueue(&m.context, r)
 		return
 	}
 	m.addScheduled(q, r, due)
@@ -102,13 +62,13 @@ func (m *Machine) enqueueAt(q *queue, r ready.Ref, due int64) {
 
 // addScheduled lets a new message of a quorum queue wait for a time, which may have passed.
 func (m *Machine) addScheduled(q *queue, r ready.Ref, due int64) {
-	q.ready.prepare(priorityOf(&r))
+	q.ready.Prepare(ready.LaneOf(&r))
 	row := waitingRow(q, r, min(due, m.header.Stamp+expiryMax))
 	row.Scheduled = true
 	row.Body = q.bodyOf(&r)
 	m.addDelay(q.vhost, row)
 	m.touch(q)
-	m.wait(q) // the queue may now exceed a length limit
+	q.wait(&m.context) // the queue may now exceed a length limit
 }
 
 // isOwnScheduled reports whether a message is scheduled, and is not from before its vhost was fragmented.

@@ -1,11 +1,14 @@
 package core
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/annotation"
+	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
@@ -33,7 +36,7 @@ type keyRow struct {
 }
 
 // newKey returns the key for the values of the headers x-deduplication-header and x-cache-ttl.
-func (m *Machine) newKey(value, ttl any) *messageKey {
+func (cx *context) newKey(value, ttl any) *messageKey {
 	if b, ok := value.([]byte); ok {
 		value = string(b)
 	} else if n, ok := message.Integer(value); ok {
@@ -43,9 +46,9 @@ func (m *Machine) newKey(value, ttl any) *messageKey {
 		return nil
 	}
 	encoded := message.AppendTable(nil, message.Table{{Value: value}})
-	m.steps += stepsKey + len(encoded)
+	cx.steps += stepsKey + len(encoded)
 	sum := sha256.Sum256(encoded)
-	return &messageKey{keyRow: keyRow{Digest: string(sum[:digestBytes]), TTL: min(positive(ttl), expiryMax)}}
+	return &messageKey{keyRow: keyRow{Digest: string(sum[:digestBytes]), TTL: min(settings.Positive(ttl), expiryMax)}}
 }
 
 // keyOfRecord returns the key of a published message, or nil.
@@ -61,19 +64,19 @@ func (m *Machine) keyOfRecord(r *message.Record) *messageKey {
 	if value == nil {
 		return nil
 	}
-	return m.newKey(value, header(argumentCacheTTL))
+	return m.newKey(value, header(settings.ArgumentCacheTTL))
 }
 
 // keyOfAnnotated returns the key of a dead letter or delayed message. p may be nil.
-func (m *Machine) keyOfAnnotated(v *vhost, x *delayedRow, p *annotationData) *messageKey {
+func (v *vhost) keyOfAnnotated(cx *context, x *delayedRow, p *annotation.Data) *messageKey {
 	if v.keys.users == 0 || p == nil {
 		return nil
 	}
-	m.steps += len(p.Headers)
-	headers := p.tableOfHeaders()
+	cx.steps += len(p.Headers)
+	headers := p.TableOfHeaders()
 	value, _ := headers.Get(headerDeduplication)
-	ttl, _ := headers.Get(argumentCacheTTL)
-	k := m.newKey(value, ttl)
+	ttl, _ := headers.Get(settings.ArgumentCacheTTL)
+	k := cx.newKey(value, ttl)
 	if k != nil {
 		k.late = v.lateness(x)
 	}
@@ -107,34 +110,34 @@ func (v *vhost) screen(k *messageKey, enforce bool) {
 
 // routeKeyed routes a publish that has a deduplication key, and stops it at the exchanges that
 // remember the key. A transaction finds its duplicates at the commit.
-func (m *Machine) routeKeyed(h *channel, p *publication) (Code, string) {
+func (h *channel) routeKeyed(cx *context, p *publication) (Code, string) {
 	v := h.session.vhost
 	p.key.Quiet = (p.marked && p.cmd.Ordered()) || p.record.Form != message.FormAMQP091
 	v.screen(p.key, !h.Tx)
 	defer v.router.Screen(nil)
-	code, text := m.route(v, p, h.session.reports())
-	if code == CodeOK && !m.keysFit(v, p.key, p.routes) {
-		m.work.Refused++
-		return CodePreconditionFailed, m.tooMuchRouting(v, string(p.record.Exchange))
+	code, text := v.route(cx, p, h.session.reports())
+	if code == CodeOK && !v.keysFit(cx, p.key, p.routes) {
+		cx.work.Refused++
+		return CodePreconditionFailed, cx.tooMuchRouting(v, string(p.record.Exchange))
 	}
 	return code, text
 }
 
 // screenLetter makes the router stop a duplicate dead letter, and returns the letter's key. If the
 // letter's headers are not read yet, reaching a deduplicating exchange sets m.unread.
-func (m *Machine) screenLetter(v *vhost, x *delayedRow, said *annotationData) *messageKey {
+func (m *Machine) screenLetter(v *vhost, x *delayedRow, said *annotation.Data) *messageKey {
 	if said == nil && v.keys.users > 0 {
 		v.router.Screen(func(uint32) bool {
 			m.unread = true
 			return false
 		})
 	}
-	k := m.keyOfAnnotated(v, x, said)
+	k := v.keyOfAnnotated(&m.context, x, said)
 	v.screen(k, true)
 	return k
 }
 
-func (q *queue) deduplicates() bool { return q.set.deduplicates }
+func (q *queue) deduplicates() bool { return q.set.Deduplicates }
 
 // deduplicating counts the queues among routes that drop duplicates.
 func (v *vhost) deduplicating(routes []uint32) int {
@@ -150,8 +153,8 @@ func (v *vhost) keySteps(k *messageKey, routes []uint32) int {
 }
 
 // keysFit reports whether a routed message's keys can be stored within the work limit.
-func (m *Machine) keysFit(v *vhost, k *messageKey, routes []uint32) bool {
-	return k == nil || v.keySteps(k, routes) <= m.budget.message/2
+func (v *vhost) keysFit(cx *context, k *messageKey, routes []uint32) bool {
+	return k == nil || v.keySteps(k, routes) <= cx.budget.message/2
 }
 
 // skipDuplicates returns routes without the queues that hold a message with the same key.
@@ -205,5 +208,34 @@ func (m *Machine) concludeKey(v *vhost, k *messageKey, reached int) {
 			row.Late = k.late
 		}
 		m.storeKey(v, row)
+	}
+}
+
+// declaresDeduplication reports whether an exchange is to deduplicate, at once or after a delay.
+func declaresDeduplication(x *entry.ExchangeDeclare) bool {
+	if x.Type == typeDelayed {
+		return message.TableOf(x.Arguments).Text("x-delayed-type") == settings.TypeDeduplicating
+	}
+	return x.Type == settings.TypeDeduplicating
+}
+
+// configureCache applies the arguments and policies of a deduplicating exchange.
+func (v *vhost) configureCache(x *exchange, t message.Table) {
+	size, _ := t.Get(settings.ArgumentCacheSize)
+	ttl, _ := t.Get(settings.ArgumentCacheTTL)
+	c := v.keyCache(x.Cache)
+	c.size = settings.Positive(size)
+	c.ttl = min(settings.Positive(ttl), expiryMax)
+	v.router.Deduplicate(x.Name, x.Cache)
+}
+
+// beginDeduplication gives effect to the arguments and policies that were stored, but ignored,
+// without feature.Deduplication.
+func (v *vhost) beginDeduplication() {
+	for q := range v.queues.all() {
+		if bytes.Contains(q.Arguments, []byte(settings.ArgumentDeduplication)) ||
+			settings.AsksForDeduplication(q.policy.argumentTable()) || settings.AsksForDeduplication(q.operator.argumentTable()) {
+			v.configure(q)
+		}
 	}
 }

@@ -3,12 +3,13 @@ package core
 import (
 	"math"
 
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
 // This file stores the keys that deduplicating exchanges and queues remember. Each key is a row.
 
-const tableKey table = 51
+const tableKey codec.Table = 51
 
 // The costs of deduplication keys, in steps of the work budget.
 const (
@@ -37,17 +38,17 @@ type storedKey struct {
 	timer timer
 }
 
-func (k *storedKey) key(dst []byte) []byte { return keyOf(dst, tableKey, uint64(k.Vhost), k.Order) }
+func (k *storedKey) key(dst []byte) []byte { return codec.Key(dst, tableKey, uint64(k.Vhost), k.Order) }
 
-func (k *storedKeyRow) code(c *rowCoder) {
-	c.u32(&k.Vhost)
-	c.u64(&k.Order)
-	c.u32(&k.Cache)
-	c.u64(&k.Number)
-	c.i64(&k.Expires)
-	c.str(&k.Digest)
-	if c.tail(k.Late != 0) {
-		c.i64(&k.Late)
+func (k *storedKeyRow) code(c *codec.Coder) {
+	c.U32(&k.Vhost)
+	c.U64(&k.Order)
+	c.U32(&k.Cache)
+	c.U64(&k.Number)
+	c.I64(&k.Expires)
+	c.Text(&k.Digest)
+	if c.Tail(k.Late != 0) {
+		c.I64(&k.Late)
 	}
 }
 
@@ -107,7 +108,7 @@ func (v *vhost) liveKey(cache uint32, digest string) *storedKey {
 
 func (v *vhost) indexKey(row storedKeyRow) *storedKey {
 	k := &storedKey{storedKeyRow: row, cache: v.keyCache(row.Cache)}
-	k.timer = timer{table: tableKey, vhost: v.Vhost, id: k.Order, owner: k}
+	k.timer = timer{Table: tableKey, Vhost: v.Vhost, ID: k.Order, Owner: k}
 	v.keys.listOf(k).add(k)
 	k.cache.add(k)
 	k.cache.byDigest[k.Digest] = k
@@ -229,7 +230,7 @@ func (m *Machine) drainKeys(v *vhost) bool {
 	return true
 }
 
-func (m *Machine) loadKey(c *rowCoder) {
+func (m *Machine) loadKey(c *codec.Coder) {
 	var row storedKeyRow
 	row.code(c)
 	if v := m.vhostOf(c, row.Vhost); v != nil {

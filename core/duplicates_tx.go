@@ -3,6 +3,8 @@ package core
 import (
 	"slices"
 
+	"github.com/understudy-mq/understudy/core/internal/annotation"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/route"
 )
 
@@ -15,17 +17,17 @@ type pendingKey struct {
 	Steps uint64 // the work that the key adds to the commit
 	// These fields route the message again. They are set if it has passed a deduplicating exchange.
 	Exchange string
-	Routing  annotationData
+	Routing  annotation.Data
 }
 
-func (k *pendingKey) code(c *rowCoder) {
-	c.str(&k.Digest)
-	c.i64(&k.TTL)
-	c.u64s(&k.Passed)
-	c.boolean(&k.Quiet)
-	c.u64(&k.Steps)
-	c.str(&k.Exchange)
-	k.Routing.code(c)
+func (k *pendingKey) code(c *codec.Coder) {
+	c.Text(&k.Digest)
+	c.I64(&k.TTL)
+	c.U64s(&k.Passed)
+	c.Bool(&k.Quiet)
+	c.U64(&k.Steps)
+	c.Text(&k.Exchange)
+	k.Routing.Code(c)
 }
 
 // A commit may spend 1/rerouteShare of its work limit on routing duplicates again. Each publish
@@ -34,7 +36,7 @@ func (k *pendingKey) code(c *rowCoder) {
 const rerouteShare = 2
 
 // pendingKeyOf returns the key of a publish for its transaction, or nil.
-func (m *Machine) pendingKeyOf(v *vhost, p *publication) *pendingKey {
+func (v *vhost) pendingKeyOf(cx *context, p *publication) *pendingKey {
 	if p.key == nil {
 		return nil
 	}
@@ -43,9 +45,9 @@ func (m *Machine) pendingKeyOf(v *vhost, p *publication) *pendingKey {
 	if len(k.Passed) > 0 {
 		slices.Sort(k.Passed)
 		k.Exchange = string(p.record.Exchange)
-		k.Routing = *m.newAnnotations(v, p, true)
+		k.Routing = *p.newAnnotations(cx, v, true)
 		routing, _ := v.router.Steps()
-		steps += rerouteShare * (routing + k.Routing.steps())
+		steps += rerouteShare * (routing + k.Routing.Steps())
 	}
 	k.Steps = uint64(steps)
 	return k
@@ -62,7 +64,7 @@ func (m *Machine) commitKey(s *session, p *pending, to *destinations, room *int)
 	k := &messageKey{keyRow: p.Key.keyRow}
 	repeats := slices.ContainsFunc(k.Passed, func(id uint64) bool { return v.remembers(uint32(id), k) })
 	if repeats && *room > 0 {
-		if again, routes := m.reroute(v, p.Key, room); *room >= 0 {
+		if again, routes := v.reroute(&m.context, p.Key, room); *room >= 0 {
 			k = again
 			to.held = v.router.Held()
 			to.routes = m.takeNewRoutes(s, p, routes, len(to.held) > 0)
@@ -74,22 +76,22 @@ func (m *Machine) commitKey(s *session, p *pending, to *destinations, room *int)
 
 // reroute routes a duplicate again, and subtracts the work from room. The result is valid only if
 // room is not negative afterwards.
-func (m *Machine) reroute(v *vhost, p *pendingKey, room *int) (*messageKey, []uint32) {
+func (v *vhost) reroute(cx *context, p *pendingKey, room *int) (*messageKey, []uint32) {
 	k := &messageKey{keyRow: p.keyRow}
 	k.Passed = nil
 	v.screen(k, true)
 	v.router.Limit(*room)
-	routes := m.routeKeys(v, p.Exchange, p.Routing.Key, p.Routing.tableOfHeaders, nil, p.Routing.CC, p.Routing.BCC)
+	routes := v.routeKeys(cx, p.Exchange, p.Routing.Key, p.Routing.TableOfHeaders, nil, p.Routing.CC, p.Routing.BCC)
 	steps, ok := v.router.Steps()
-	v.router.Limit(m.messageSteps())
+	v.router.Limit(cx.messageSteps())
 	v.router.Screen(nil)
-	m.steps += steps
+	cx.steps += steps
 	if !ok {
 		*room = -1
 		return nil, nil
 	}
-	enqueuing := v.copySteps(len(routes)) + v.keySteps(k, routes) + heldSteps(len(v.router.Held()), p.Routing.size())
-	*room -= steps + p.Routing.steps() + max(enqueuing-int(p.Steps), 0)
+	enqueuing := v.copySteps(len(routes)) + v.keySteps(k, routes) + heldSteps(len(v.router.Held()), p.Routing.Size())
+	*room -= steps + p.Routing.Steps() + max(enqueuing-int(p.Steps), 0)
 	return k, routes
 }
 
@@ -99,12 +101,12 @@ func (m *Machine) takeNewRoutes(s *session, p *pending, routes []uint32, delayed
 	v := s.vhost
 	routes = m.skipReportQueues(v, routes, v.carried(s.Barred))
 	if v.noLocal > 0 {
-		routes = m.skipLocal(s, routes, []byte(p.Key.Routing.Key), "")
+		routes = s.skipLocal(&m.context, routes, []byte(p.Key.Routing.Key), "")
 	}
 	annotations := p.Key.Routing
 	p.Annotations = annotationsRow{sideRow{Vhost: v.Vhost}, &annotations}
 	if delayed {
-		p.Wait = min(route.Wait(annotations.tableOfHeaders()), expiryMax)
+		p.Wait = min(route.Wait(annotations.TableOfHeaders()), expiryMax)
 	} else {
 		p.Wait = 0
 		annotations.Headers = nil

@@ -3,6 +3,7 @@ package core
 import (
 	"fmt"
 
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
@@ -30,15 +31,15 @@ const (
 
 // feedEncoder encodes one entry's effects for one node.
 type feedEncoder struct {
-	rowCoder
+	codec.Coder
 	withBodies bool
 	bodies     []byte
 	last       message.Loc // log location of the last body sent
 }
 
-func (c *feedEncoder) item(kind uint8) *rowCoder {
-	c.u8(&kind)
-	return &c.rowCoder
+func (c *feedEncoder) item(kind uint8) *codec.Coder {
+	c.U8(&kind)
+	return &c.Coder
 }
 
 func (c *feedEncoder) add(e *Effect) {
@@ -54,21 +55,21 @@ func (c *feedEncoder) add(e *Effect) {
 		c.last = e.Loc
 		c.bodies = append(c.bodies, e.Record...)
 	}
-	c.item(record).effect(e, record == recordInline)
+	codeEffect(c.item(record), e, record == recordInline)
 }
 
 // DecodeEffects adds the effects of Feeds.Encode to fx. Their records point into bodies, which may
 // be missing. It returns the entry's index, and the group's summary if that came with the entry.
 func DecodeEffects(fx *Effects, effects, bodies []byte) (index uint64, summary *Summary, err error) {
-	c := rowCoder{buf: effects}
+	c := codec.Coder{Buf: effects}
 	var last []byte
-	for c.u64(&index); len(c.buf) > 0; {
+	for c.U64(&index); len(c.Buf) > 0; {
 		var kind uint8
-		c.u8(&kind)
+		c.U8(&kind)
 		switch kind {
 		case recordNone, recordInline, recordNext, recordSame:
 			e := appended(&fx.List)
-			c.effect(e, kind == recordInline)
+			codeEffect(&c, e, kind == recordInline)
 			if kind == recordNext {
 				if last = nil; int(e.Size) <= len(bodies) {
 					last = bodies[:e.Size:e.Size]
@@ -85,21 +86,21 @@ func DecodeEffects(fx *Effects, effects, bodies []byte) (index uint64, summary *
 			summary = new(Summary)
 			fx.Linked = true
 			fx.Rebound = true
-			c.summary(summary)
+			codeSummary(&c, summary)
 		case itemStep:
-			c.step(allocated(appended(&fx.Steps)))
+			codeStep(&c, allocated(appended(&fx.Steps)))
 		case itemEvent:
-			c.event(appended(&fx.Events))
+			codeEvent(&c, appended(&fx.Events))
 		case itemTap:
-			c.tap(appended(&fx.Taps))
+			codeTap(&c, appended(&fx.Taps))
 		case itemGrown:
-			c.streamEnd(appended(&fx.Grown))
+			codeStreamEnd(&c, appended(&fx.Grown))
 		default:
-			c.fail("unknown item")
+			c.Fail("unknown item")
 		}
 	}
-	if c.err != nil {
-		return 0, nil, fmt.Errorf("effects from another node: %w", c.err)
+	if c.Err != nil {
+		return 0, nil, fmt.Errorf("effects from another node: %w", c.Err)
 	}
 	return index, summary, nil
 }
@@ -111,77 +112,77 @@ func appended[T any](list *[]T) *T {
 	return &(*list)[len(*list)-1]
 }
 
-func (c *rowCoder) effect(e *Effect, withRecord bool) {
+func codeEffect(c *codec.Coder, e *Effect, withRecord bool) {
 	for _, v := range []*uint8{(*uint8)(&e.Kind), (*uint8)(&e.Command), (*uint8)(&e.Code), (*uint8)(&e.State), (*uint8)(&e.Outcome)} {
-		c.u8(v)
+		c.U8(v)
 	}
 	status := e.Status != nil
 	sequence := e.Sequence != 0
-	c.booleans(&e.Redelivered, &e.Resent, &e.NoAck, &e.Active, &e.Windowed, &status, &e.Unsynced, &e.Grouped,
+	c.Bools(&e.Redelivered, &e.Resent, &e.NoAck, &e.Active, &e.Windowed, &status, &e.Unsynced, &e.Grouped,
 		&e.Exact, &e.Numbered, &sequence)
 	if sequence {
-		c.u32(&e.Sequence)
+		c.U32(&e.Sequence)
 	}
-	c.u16(&e.Channel)
+	c.U16(&e.Channel)
 	for _, v := range []*uint32{&e.Count, &e.Messages, &e.Consumers} {
-		c.u32(v)
+		c.U32(v)
 	}
 	for _, v := range []*uint64{&e.Session, &e.Epoch, &e.Node, &e.Tag, &e.Request, &e.Incarnation} {
-		c.u64(v)
+		c.U64(v)
 	}
-	c.str(&e.Name)
-	c.str(&e.Text)
+	c.Text(&e.Name)
+	c.Text(&e.Text)
 	if status {
-		c.sessionStatus(allocated(&e.Status))
+		codeSessionStatus(c, allocated(&e.Status))
 	}
-	c.content(&e.Content, withRecord)
+	codeContent(c, &e.Content, withRecord)
 }
 
-func (c *rowCoder) content(x *Content, withRecord bool) {
+func codeContent(c *codec.Coder, x *Content, withRecord bool) {
 	extra := x.Extra != nil
-	c.boolean(&extra)
-	c.u64(&x.Number)
-	c.u64((*uint64)(&x.Loc))
-	c.u32(&x.Size)
-	c.parts(&x.Parts)
+	c.Bool(&extra)
+	c.U64(&x.Number)
+	c.U64((*uint64)(&x.Loc))
+	c.U32(&x.Size)
+	c.Parts(&x.Parts)
 	if withRecord {
-		c.bytes(&x.Record)
+		c.Bytes(&x.Record)
 	}
 	if extra {
-		c.extra(allocated(&x.Extra))
+		codeExtra(c, allocated(&x.Extra))
 	}
 }
 
-func (c *rowCoder) event(e *Event) {
-	c.u64(&e.Index)
-	c.u64(&e.Node)
-	c.i64(&e.Stamp)
-	c.str(&e.Key)
+func codeEvent(c *codec.Coder, e *Event) {
+	c.U64(&e.Index)
+	c.U64(&e.Node)
+	c.I64(&e.Stamp)
+	c.Text(&e.Key)
 	var headers []byte
-	if c.encoding {
+	if c.Encoding {
 		headers = e.encodeHeaders()
 	}
-	c.bytes(&headers)
-	if !c.encoding && len(headers) > 0 {
+	c.Bytes(&headers)
+	if !c.Encoding && len(headers) > 0 {
 		e.encoded = headers
 	}
 }
 
-func (c *rowCoder) tap(t *Tap) {
-	c.u64(&t.Index)
-	c.u64(&t.Node)
+func codeTap(c *codec.Coder, t *Tap) {
+	c.U64(&t.Index)
+	c.U64(&t.Node)
 	for _, v := range []*string{&t.Vhost, &t.User, &t.Connection, &t.Queue} {
-		c.str(v)
+		c.Text(v)
 	}
-	c.u16(&t.Channel)
-	c.strs(&t.Routed)
-	c.boolean(&t.Redelivered)
-	c.content(&t.Content, true)
+	c.U16(&t.Channel)
+	c.Texts(&t.Routed)
+	c.Bool(&t.Redelivered)
+	codeContent(c, &t.Content, true)
 }
 
-func (c *rowCoder) streamEnd(x *StreamEnd) {
-	c.u64(&x.Stream)
-	c.u64(&x.Next)
+func codeStreamEnd(c *codec.Coder, x *StreamEnd) {
+	c.U64(&x.Stream)
+	c.U64(&x.Next)
 }
 
 // allocated returns *p, which it allocates if that is nil.
@@ -192,67 +193,55 @@ func allocated[T any](p **T) *T {
 	return *p
 }
 
-// codeEach encodes or decodes a list.
-func codeEach[T any](c *rowCoder, list *[]T, code func(*T)) {
-	n := uint64(len(*list))
-	c.count(&n)
-	if !c.encoding && n > 0 {
-		*list = make([]T, n)
-	}
-	for i := range *list {
-		code(&(*list)[i])
-	}
-}
-
-func (c *rowCoder) sessionStatus(s *SessionStatus) {
+func codeSessionStatus(c *codec.Coder, s *SessionStatus) {
 	inFlight := int64(s.InFlight)
 	released := int64(s.Released)
-	c.u8((*uint8)(&s.State))
-	c.u32(&s.Expiry)
-	c.boolean(&s.KeepInFlight)
-	c.i64(&inFlight)
-	c.i64(&released)
+	c.U8((*uint8)(&s.State))
+	c.U32(&s.Expiry)
+	c.Bool(&s.KeepInFlight)
+	c.I64(&inFlight)
+	c.I64(&released)
 	s.InFlight = int(inFlight)
 	s.Released = int(released)
-	codeEach(c, &s.Channels, func(h *ChannelStatus) {
-		c.u16(&h.Number)
-		c.u64(&h.Highest)
-		c.u64s(&h.InFlight)
+	codec.Each(c, &s.Channels, func(h *ChannelStatus) {
+		c.U16(&h.Number)
+		c.U64(&h.Highest)
+		c.U64s(&h.InFlight)
 	})
-	codeEach(c, &s.Publishers, func(p *PublisherStatus) {
-		c.str(&p.Name)
-		c.u64(&p.Last)
+	codec.Each(c, &s.Publishers, func(p *PublisherStatus) {
+		c.Text(&p.Name)
+		c.U64(&p.Last)
 	})
 }
 
-func (c *rowCoder) extra(x *Extra) {
+func codeExtra(c *codec.Coder, x *Extra) {
 	step := x.Step != nil
-	c.booleans(&x.Counted, &x.Waited, &x.Moved, &x.NewKey, &step)
+	c.Bools(&x.Counted, &x.Waited, &x.Moved, &x.NewKey, &step)
 	for _, v := range []*uint32{&x.Failed, &x.Acquired, &x.EarlierFailures} {
-		c.u32(v)
+		c.U32(v)
 	}
 	for _, v := range []*string{&x.Exchange, &x.RoutingKey, &x.FirstQueue, &x.FirstReason} {
-		c.str(v)
+		c.Text(v)
 	}
-	c.bytes(&x.Remarks)
-	codeEach(c, &x.Deaths, func(d *Death) { d.code(c) })
+	c.Bytes(&x.Remarks)
+	codec.Each(c, &x.Deaths, func(d *Death) { d.Code(c) })
 	if step {
-		c.step(allocated(&x.Step))
+		codeStep(c, allocated(&x.Step))
 	}
 }
 
-func (c *rowCoder) step(s *Step) {
-	c.u8((*uint8)(&s.Kind))
-	c.str((*string)(&s.Trouble))
-	c.boolean(&s.Multiple)
+func codeStep(c *codec.Coder, s *Step) {
+	c.U8((*uint8)(&s.Kind))
+	c.Text((*string)(&s.Trouble))
+	c.Bool(&s.Multiple)
 	for _, v := range []*string{&s.Trace, &s.Vhost, &s.Queue} {
-		c.str(v)
+		c.Text(v)
 	}
 	for _, v := range []*uint32{&s.QueueID, &s.Attempt, &s.Queues} {
-		c.u32(v)
+		c.U32(v)
 	}
 	for _, v := range []*uint64{&s.Node, &s.Number, &s.Origin, &s.Tag, &s.Letter, &s.Generation} {
-		c.u64(v)
+		c.U64(v)
 	}
-	c.i64(&s.Stamp)
+	c.I64(&s.Stamp)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
@@ -50,7 +51,7 @@ func leaves(t *testing.T, path string, typ reflect.Type, reach func() reflect.Va
 
 // roundTrips checks that each field of T survives its encoding alone, except those that are left
 // out.
-func roundTrips[T any](t *testing.T, code func(*rowCoder, *T), leftOut func(path string) bool) {
+func roundTrips[T any](t *testing.T, code func(*codec.Coder, *T), leftOut func(path string) bool) {
 	var sent T
 	leaves(t, reflect.TypeFor[T]().Name(), reflect.TypeFor[T](), func() reflect.Value {
 		return reflect.ValueOf(&sent).Elem()
@@ -58,28 +59,28 @@ func roundTrips[T any](t *testing.T, code func(*rowCoder, *T), leftOut func(path
 		var received T
 		sent = received
 		set()
-		out := rowCoder{encoding: true}
+		out := codec.Coder{Encoding: true}
 		code(&out, &sent)
-		in := rowCoder{buf: out.buf}
+		in := codec.Coder{Buf: out.Buf}
 		code(&in, &received)
-		if in.err != nil || len(in.buf) > 0 || reflect.DeepEqual(sent, received) == leftOut(path) {
-			t.Errorf("%s (left out: %v): sent %+v, received %+v, %v", path, leftOut(path), sent, received, in.err)
+		if in.Err != nil || len(in.Buf) > 0 || reflect.DeepEqual(sent, received) == leftOut(path) {
+			t.Errorf("%s (left out: %v): sent %+v, received %+v, %v", path, leftOut(path), sent, received, in.Err)
 		}
 	})
 }
 
 func TestEveryFieldReachesAFedNode(t *testing.T) {
 	applied := regexp.MustCompile(`Step\.Applied$`).MatchString // the receiver sets it
-	roundTrips(t, func(c *rowCoder, e *Effect) { c.effect(e, true) }, applied)
-	roundTrips(t, (*rowCoder).tap, applied)
-	roundTrips(t, (*rowCoder).step, applied)
-	roundTrips(t, func(c *rowCoder, e *Event) {
-		c.event(e)
+	roundTrips(t, func(c *codec.Coder, e *Effect) { codeEffect(c, e, true) }, applied)
+	roundTrips(t, codeTap, applied)
+	roundTrips(t, codeStep, applied)
+	roundTrips(t, func(c *codec.Coder, e *Event) {
+		codeEvent(c, e)
 		e.Headers, e.encoded = e.AllHeaders(), nil
 	}, applied)
-	roundTrips(t, (*rowCoder).streamEnd, applied)
+	roundTrips(t, codeStreamEnd, applied)
 	inLink := regexp.MustCompile(`Link\.(Role|Fence|Guard|Confirms)`)
-	roundTrips(t, (*rowCoder).summary, func(path string) bool { return strings.Contains(path, ".Link.") && !inLink.MatchString(path) })
+	roundTrips(t, codeSummary, func(path string) bool { return strings.Contains(path, ".Link.") && !inLink.MatchString(path) })
 }
 
 // fedSample is sample data for a node without a replica, with an item of each kind.
@@ -141,15 +142,15 @@ func FuzzDecodeEffects(f *testing.F) {
 			return
 		}
 		for _, e := range fx.List {
-			out := rowCoder{encoding: true}
-			out.effect(&e, true)
-			in, again := rowCoder{buf: out.buf}, Effect{}
+			out := codec.Coder{Encoding: true}
+			codeEffect(&out, &e, true)
+			in, again := codec.Coder{Buf: out.Buf}, Effect{}
 			if len(e.Record) == 0 {
 				e.Record = nil
 			}
-			in.effect(&again, true)
-			if in.err != nil || !reflect.DeepEqual(e, again) {
-				t.Fatalf("%+v has become %+v: %v", e, again, in.err)
+			codeEffect(&in, &again, true)
+			if in.Err != nil || !reflect.DeepEqual(e, again) {
+				t.Fatalf("%+v has become %+v: %v", e, again, in.Err)
 			}
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 )
 
 // A node without a replica of the group cannot compute its clients' effects. A replica collects
@@ -236,9 +237,9 @@ func (f *Feeds) summarize(m *Machine) {
 	if f.summary != nil {
 		return
 	}
-	s, c := m.Summary(), rowCoder{encoding: true}
-	c.summary(s)
-	f.summary = c.buf
+	s, c := m.Summary(), codec.Coder{Encoding: true}
+	codeSummary(&c, s)
+	f.summary = c.Buf
 	f.bounded = s.Link.Confirms != entry.GateOff && slices.ContainsFunc(s.Confirms, func(c Confirm) bool {
 		return c.Mode == ConfirmBounded
 	})
@@ -247,12 +248,12 @@ func (f *Feeds) summarize(m *Machine) {
 // Encode encodes the last entry's effects for one of Nodes. With withBodies it also returns the
 // records that the entry carries; DecodeEffects works without them.
 func (f *Feeds) Encode(node uint64, withBodies bool) (effects, bodies []byte) {
-	c := feedEncoder{rowCoder: rowCoder{encoding: true}, withBodies: withBodies}
+	c := feedEncoder{Coder: codec.Coder{Encoding: true}, withBodies: withBodies}
 	o := &f.others
-	c.u64(&f.index)
+	c.U64(&f.index)
 	if slices.Contains(f.briefs, node) {
 		c.item(itemSummary)
-		c.buf = append(c.buf, f.summary...)
+		c.Buf = append(c.Buf, f.summary...)
 	}
 	for i := range o.List {
 		if e := &o.List[i]; e.Node == node || e.Kind == EffectLink {
@@ -261,23 +262,23 @@ func (f *Feeds) Encode(node uint64, withBodies bool) (effects, bodies []byte) {
 	}
 	for _, x := range o.Steps {
 		if x.Node == node && x.Kind != StepPublished && x.Kind != StepDelivered { // these two kinds are encoded within their effects
-			c.item(itemStep).step(x)
+			codeStep(c.item(itemStep), x)
 		}
 	}
 	for i := range o.Events {
 		if o.Events[i].Node == node {
-			c.item(itemEvent).event(&o.Events[i])
+			codeEvent(c.item(itemEvent), &o.Events[i])
 		}
 	}
 	for i := range o.Taps {
 		if o.Taps[i].Node == node {
-			c.item(itemTap).tap(&o.Taps[i])
+			codeTap(c.item(itemTap), &o.Taps[i])
 		}
 	}
 	for i := range f.grown {
 		if f.grown[i].node == node {
-			c.item(itemGrown).streamEnd(&f.grown[i].StreamEnd)
+			codeStreamEnd(c.item(itemGrown), &f.grown[i].StreamEnd)
 		}
 	}
-	return c.buf, c.bodies
+	return c.Buf, c.bodies
 }

@@ -1,6 +1,11 @@
 package core
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/policies"
+)
 
 // Summary is the part of a group's state that a node without a replica needs in order with its
 // effects. A summary never changes. A node gets another one whenever this one may be outdated, and
@@ -53,31 +58,31 @@ func (m *View) Traits(vhost string) VhostTraits {
 	t.Log = m.HasBindings(vhost, ExchangeLog)
 	t.Firehose = v.taps > 0
 	for _, p := range v.policies {
-		_, traces := p.definition.Get(policyTrace)
+		_, traces := p.parsed.Definition.Get(policies.KeyTrace)
 		t.SessionPolicies = t.SessionPolicies || p.ApplyTo == "connections"
 		t.TracePolicies = t.TracePolicies || traces
 	}
 	return t
 }
 
-func (c *rowCoder) summary(s *Summary) {
+func codeSummary(c *codec.Coder, s *Summary) {
 	l := &s.Link
-	c.u8((*uint8)(&l.Role))
+	c.U8((*uint8)(&l.Role))
 	l.Fence.code(c)
-	c.u64(&l.Guard.Number)
-	c.str(&l.Guard.Standby)
-	c.boolean(&l.Guard.Off)
-	c.u8((*uint8)(&l.Confirms))
-	c.str(&l.ConfirmsFor)
-	c.str(&l.ConfirmsWhy)
-	codeEach(c, &s.Confirms, func(x *Confirm) {
-		c.str(&x.Vhost)
-		c.u8((*uint8)(&x.Mode))
-		c.i64(&x.MaxLag)
-		c.i64(&x.Degrade)
+	c.U64(&l.Guard.Number)
+	c.Text(&l.Guard.Standby)
+	c.Bool(&l.Guard.Off)
+	c.U8((*uint8)(&l.Confirms))
+	c.Text(&l.ConfirmsFor)
+	c.Text(&l.ConfirmsWhy)
+	codec.Each(c, &s.Confirms, func(x *Confirm) {
+		c.Text(&x.Vhost)
+		c.U8((*uint8)(&x.Mode))
+		c.I64(&x.MaxLag)
+		c.I64(&x.Degrade)
 	})
-	codeEach(c, &s.Vhosts, func(t *VhostTraits) {
-		c.str(&t.Name)
-		c.booleans(&t.SessionPolicies, &t.TracePolicies, &t.Events, &t.Log, &t.Firehose)
+	codec.Each(c, &s.Vhosts, func(t *VhostTraits) {
+		c.Text(&t.Name)
+		c.Bools(&t.SessionPolicies, &t.TracePolicies, &t.Events, &t.Log, &t.Firehose)
 	})
 }

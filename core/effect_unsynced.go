@@ -25,10 +25,10 @@ func (m *Machine) applySyncPoint() {
 }
 
 // mustBeSynced reports whether an effect of a relaxed entry has to wait for a sync.
-func (m *Machine) mustBeSynced(s *session, kind EffectKind) bool {
+func (s *session) mustBeSynced(kind EffectKind) bool {
 	switch kind {
 	case EffectDelivered, EffectGot:
-		return s.named() || m.header.Overdrawn
+		return s.named() || s.vhost.header.Overdrawn
 	case EffectBacklog, EffectPublished, EffectDetached:
 		return false
 	}

@@ -54,7 +54,7 @@ func TestOnlyASyncedSyncPointReleasesEffects(t *testing.T) {
 		m.header.Overdrawn = true
 		m.relaxed, m.fence.Fenced = c.relaxed, c.fenced
 		m.applySyncPoint()
-		if (len(m.fx.List) > 0) != c.answers || m.mustBeSynced(&session{}, EffectDelivered) != c.overdrawn {
+		if (len(m.fx.List) > 0) != c.answers || (&session{vhost: &vhost{header: &m.header}}).mustBeSynced(EffectDelivered) != c.overdrawn {
 			t.Errorf("%+v: the effects are %+v, and deliveries wait: %v", c, m.fx.List, m.header.Overdrawn)
 		}
 	}

@@ -50,10 +50,10 @@ type exactChannel struct {
 	Spoilt    bool   // a resent command of its open transaction was refused, so that takes no further publish
 }
 
-func (m *Machine) noteDeclared(h *channel, name string) {
+func (h *channel) noteDeclared(cx *context, name string) {
 	if h.session.exact() && h.LastQueue != name {
 		h.LastQueue = name
-		m.touch(h)
+		cx.touch(h)
 	}
 }
 
@@ -114,7 +114,7 @@ func (m *Machine) applyAttachExact(x *entry.AttachLeased, leased bool) {
 		s.Stub = x.Stub
 		s.transcript.Leased = leased
 		s.transcript.Generation = x.Generation
-		m.noteFork(s.transcript)
+		s.transcript.noteFork(&m.context)
 	} else {
 		return
 	}
@@ -126,15 +126,15 @@ func (m *Machine) applyAttachExact(x *entry.AttachLeased, leased bool) {
 	resumption := m.encodeResumption(s, received, x.Generation < m.header.Generation)
 	m.finishAttach(s, c, x.Request).Record = resumption
 	from := len(m.unsealed)
-	m.resendEffects(t, received)
+	t.resendEffects(&m.context, received)
 	m.noteWrittenAtResume(s, m.unsealed[from:])
-	m.continueConsumers(s)
+	s.continueConsumers(&m.context)
 }
 
 // createExact creates an exact session, and returns nil after a refusal. named is the session that has the
 // requested name, or nil.
 func (m *Machine) createExact(v *vhost, named *session, x *entry.AttachLeased) *session {
-	lost := x.HasAllInput && m.lostSession(v, &x.AttachExact)
+	lost := x.HasAllInput && v.lostSession(&m.context, &x.AttachExact)
 	resumes := x.Session != 0
 	inUse := named != nil && named.attached()
 	switch {
@@ -159,7 +159,7 @@ func (m *Machine) createExact(v *vhost, named *session, x *entry.AttachLeased) *
 	if x.Generation == m.header.Generation && x.Received > 0 {
 		x.Expect = entry.ExpectResume
 	}
-	if code, text := m.validateAttach(v, nil, &x.AttachOwned); code != CodeOK {
+	if code, text := v.validateAttach(&m.context, nil, &x.AttachOwned); code != CodeOK {
 		m.refuseAttach(&x.Attach, code, text)
 		return nil
 	}
@@ -179,7 +179,7 @@ func (m *Machine) validateExact(s *session, x *entry.AttachExact) (Code, string)
 	if x.Attempt <= t.Attempt {
 		return CodeConnectionForced, "the client has made a newer attempt to resume the session"
 	}
-	m.noteFork(t)
+	t.noteFork(&m.context)
 	m.sealTranscripts()
 	if received := t.shared(x); received > t.Last || received < t.forgotten() || t.overflows() {
 		return CodeNotFound, "the session cannot continue, because its history differs from the client's"
@@ -188,13 +188,13 @@ func (m *Machine) validateExact(s *session, x *entry.AttachExact) (Code, string)
 }
 
 // freeze pauses the deliveries and timeouts of an exact session that loses its connection.
-func (m *Machine) freeze(s *session) {
+func (s *session) freeze(cx *context) {
 	for _, h := range s.channels {
 		for _, c := range h.consumers {
 			c.queue.leave(c)
-			m.touch(c)
+			cx.touch(c)
 		}
-		m.touch(h)
+		cx.touch(h)
 	}
 }
 
@@ -203,7 +203,7 @@ func (h *channel) awaitsResume() bool { return h.session.exact() && !h.session.a
 // thaw gives an exact session a new connection.
 func (m *Machine) thaw(s *session, x *entry.AttachExact) {
 	if s.attached() {
-		m.tellTaken(s)
+		s.tellTaken(&m.context)
 		s.counters().SessionsClosed++
 	} else {
 		s.countDetached(-1)
@@ -215,12 +215,12 @@ func (m *Machine) thaw(s *session, x *entry.AttachExact) {
 	s.Epoch = max(s.Epoch, m.header.Generation<<epochCounterBits)
 	m.connect(s, &x.Attach)
 	if s.parks() {
-		m.continueEpoch(s)
+		s.continueEpoch(&m.context)
 	} else {
 		s.State = StateResumed
 	}
 	for _, h := range s.channels {
-		m.dropResentParts(h)
+		h.dropResentParts(&m.context)
 		if len(h.Runs) > 0 && !s.parks() { // an outage does not count toward the acknowledgement timeout
 			h.Runs = []run{{Tag: h.Runs[0].Tag, Stamp: m.header.Stamp, Epoch: s.Epoch}}
 		}
@@ -250,15 +250,15 @@ func (m *Machine) noteWrittenAtResume(s *session, resent []Effect) {
 }
 
 // continueConsumers restarts the deliveries to a resumed session.
-func (m *Machine) continueConsumers(s *session) {
+func (s *session) continueConsumers(cx *context) {
 	for _, h := range s.channels {
 		if h.Dead {
 			continue
 		}
-		m.regainAll(h)
+		h.regainAll(cx)
 		for _, c := range h.consumers {
 			if c.queue.stream != nil && !c.Claim {
-				m.beginReading(c).Resent = true
+				c.beginReading(cx).Resent = true
 			}
 		}
 	}
@@ -289,18 +289,18 @@ func (m *Machine) applyAdvance(x *entry.Advance) {
 		m.noteReceived(s, x.Received)
 	}
 	if !t.overflows() {
-		m.forgetEffects(t, x.Received)
+		t.forgetEffects(&m.context, x.Received)
 	}
-	m.emit(s, EffectAdvanced, 0).Record = t.Progress
-	m.continueAfterStall(s, stalled)
+	s.emit(&m.context, EffectAdvanced, 0).Record = t.Progress
+	s.continueAfterStall(&m.context, stalled)
 }
 
 // continueAfterStall restarts the deliveries to a session whose transcript had stalled them, if it no longer does.
-func (m *Machine) continueAfterStall(s *session, stalled bool) {
+func (s *session) continueAfterStall(cx *context, stalled bool) {
 	if stalled && !s.transcript.stalls() {
-		m.steps += len(s.channels) * stepsVisit
+		cx.steps += len(s.channels) * stepsVisit
 		for _, h := range s.channels {
-			m.regainAll(h)
+			h.regainAll(cx)
 		}
 	}
 }
@@ -310,7 +310,7 @@ func (m *Machine) applyEcho(x *entry.Echo) {
 	if s == nil || !s.exact() || s.Failed || (x.Channel != 0 && m.channelOf(&x.Ref) == nil) {
 		return
 	}
-	e := m.emit(s, EffectStatus, x.Channel)
+	e := s.emit(&m.context, EffectStatus, x.Channel)
 	e.Command = entry.KindEcho
 	e.Text = x.Data
 	if x.Channel != 0 && s.parks() { // only the state machine knows the name of such a session's server-named queue

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 )
 
 // A leased session without a connection has two timers. The short lease covers everything that other clients wait
@@ -56,22 +57,22 @@ type leaseRow struct {
 	Epoch    uint64 // of its last connection
 }
 
-func (t *transcriptRow) codeLease(c *rowCoder) {
-	if !c.tail(t.leaseRow != leaseRow{} || len(t.Dormant) > 0 || t.Reached != "") {
+func (t *transcriptRow) codeLease(c *codec.Coder) {
+	if !c.Tail(t.leaseRow != leaseRow{} || len(t.Dormant) > 0 || t.Reached != "") {
 		return
 	}
-	c.booleans(&t.Leased, &t.Kept, &t.Released, &t.Promoted, &t.Clean, &t.Again, &t.Closed, &t.Diverged, &t.Redoing, &t.LostTopology)
-	c.i64(&t.BacklogEnd)
-	c.u32(&t.Credit)
-	c.u64(&t.Received)
-	c.i64(&t.Extended)
-	c.str(&t.ExactKey)
-	c.u64(&t.Number)
-	c.u64(&t.Group)
-	c.u64(&t.Epoch)
-	c.bytes(&t.Dormant)
-	if c.tail(t.Reached != "") {
-		c.str(&t.Reached)
+	c.Bools(&t.Leased, &t.Kept, &t.Released, &t.Promoted, &t.Clean, &t.Again, &t.Closed, &t.Diverged, &t.Redoing, &t.LostTopology)
+	c.I64(&t.BacklogEnd)
+	c.U32(&t.Credit)
+	c.U64(&t.Received)
+	c.I64(&t.Extended)
+	c.Text(&t.ExactKey)
+	c.U64(&t.Number)
+	c.U64(&t.Group)
+	c.U64(&t.Epoch)
+	c.Bytes(&t.Dormant)
+	if c.Tail(t.Reached != "") {
+		c.Text(&t.Reached)
 	}
 }
 
@@ -142,7 +143,7 @@ func (m *Machine) suspendConsumers(s *session) bool {
 		return false
 	}
 	var list []*consumer
-	all := rowCoder{encoding: true}
+	all := codec.Coder{Encoding: true}
 	for _, h := range s.channels {
 		m.steps += (1 + len(h.consumers)) * stepsVisit
 		for _, c := range h.consumers {
@@ -150,17 +151,17 @@ func (m *Machine) suspendConsumers(s *session) bool {
 			if q.stream != nil { // a reader withholds no messages
 				continue
 			}
-			row := rowCoder{encoding: true}
+			row := codec.Coder{Encoding: true}
 			c.consumerRow.code(&row)
-			all.bytes(&row.buf)
-			needsConsumer := q.AutoDelete || q.set.expires != none // the application would not declare it again
-			if needsConsumer || c.Exclusive || q.Active == c.Number || len(all.buf) > dormantBytesMax {
+			all.Bytes(&row.Buf)
+			needsConsumer := q.AutoDelete || q.set.Expires != none // the application would not declare it again
+			if needsConsumer || c.Exclusive || q.Active == c.Number || len(all.Buf) > dormantBytesMax {
 				return false
 			}
 			list = append(list, c)
 		}
 	}
-	s.transcript.Dormant = all.buf
+	s.transcript.Dormant = all.Buf
 	m.removeConsumers(list, slices.Backward(list))
 	return true
 }
@@ -168,23 +169,23 @@ func (m *Machine) suspendConsumers(s *session) bool {
 // wakeConsumers reverses suspendConsumers. A consumer whose queue is gone or taken is cancelled.
 func (m *Machine) wakeConsumers(s *session) {
 	v := s.vhost
-	for all := (rowCoder{buf: s.transcript.Dormant}); len(all.buf) > 0 && all.err == nil; {
-		var row rowCoder
-		all.bytes(&row.buf)
+	for all := (codec.Coder{Buf: s.transcript.Dormant}); len(all.Buf) > 0 && all.Err == nil; {
+		var row codec.Coder
+		all.Bytes(&row.Buf)
 		c := new(consumer)
 		c.consumerRow.code(&row)
 		q, h := v.queueByID(c.Queue), s.channel(c.Channel)
 		switch {
 		case h == nil || h.Dead || h.byTag[c.Tag] != nil: // a deferred command has ended the consumer
 		case q == nil || q.exclusive != nil:
-			m.emit(s, EffectConsumerCancelled, c.Channel).Name = c.Tag
+			s.emit(&m.context, EffectConsumerCancelled, c.Channel).Name = c.Tag
 		default:
 			c.Vhost = v.Vhost // both change if the vhost moves
 			c.Session = s.ID
 			m.addConsumer(c, q, h)
 			m.touch(q)
 			m.touch(c)
-			m.reviewActive(q)
+			q.reviewActive(&m.context)
 		}
 	}
 	s.transcript.Dormant = nil
@@ -220,7 +221,7 @@ func (m *Machine) releaseChannel(h *channel, how ending) (done bool) {
 		if settles {
 			m.rollback(h)
 		}
-		m.addVoid(h, voidTags{first, h.LastTag, settles})
+		h.addVoid(&m.context, voidTags{first, h.LastTag, settles})
 	}
 	return m.requeueAndCancel(h, how, false)
 }
@@ -232,7 +233,7 @@ func (m *Machine) renewLease(s *session, x *entry.Attach) {
 	x.KeepOnClose = s.KeepOnClose
 	t := s.transcript
 	if t.Kept {
-		m.excuseSession(s)
+		s.excuse(&m.context)
 		t.BacklogEnd = m.header.Stamp + backlogWait
 	}
 	t.Kept = false

@@ -2,6 +2,8 @@ package core
 
 import (
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A named session is exact for as long as one connection of its application lasts. When that connection ends, or
@@ -56,10 +58,10 @@ func (m *Machine) refuseTaken(s *session, x *entry.AttachLeased) {
 
 // continueEpoch attributes all that a named session's last connection has done to its new one, because both are
 // one connection for the application. Otherwise a multiple acknowledgement would cover the wrong deliveries.
-func (m *Machine) continueEpoch(s *session) {
+func (s *session) continueEpoch(cx *context) {
 	t := s.transcript
 	renew := func(epoch *uint64) {
-		m.steps++
+		cx.steps++
 		if *epoch == t.Epoch {
 			*epoch = s.Epoch
 		}
@@ -68,15 +70,15 @@ func (m *Machine) continueEpoch(s *session) {
 		h.deriveEpochs()
 		for i := range h.Runs {
 			renew(&h.Runs[i].Epoch)
-			h.Runs[i].Stamp = m.header.Stamp
+			h.Runs[i].Stamp = cx.header.Stamp
 		}
 		if h.Resumed {
-			s.Adopt = m.header.Stamp + adoptWait
+			s.Adopt = cx.header.Stamp + adoptWait
 		}
 	}
 	for _, q := range s.generated {
 		renew(&q.Claimed)
-		m.touch(q)
+		cx.touch(q)
 	}
 	for i := range s.Bookmarks {
 		renew(&s.Bookmarks[i].Epoch)
@@ -89,13 +91,13 @@ func (m *Machine) endExactness(s *session) {
 	t := s.transcript
 	m.parkAll(s, false)
 	m.sealTranscripts()
-	m.endTranscript(t)
+	t.end(&m.context)
 	s.transcript = nil
 	s.Stub = ""
 	s.lastEffect = 0
 	m.touch(s)
 	if t.Promoted || t.Recovering { // the application may have tags that this cluster would otherwise assign again
-		m.jumpTags(s)
+		s.jumpTags(&m.context)
 	}
 	if !s.attached() {
 		s.Epoch = max(s.Epoch, m.header.Generation<<epochCounterBits)
@@ -113,4 +115,40 @@ func (m *Machine) closeNamedExact(s *session, ifKept, otherwise ending) {
 	if s.attached() { // a deferred close can outlive its connection
 		m.detach(s, ifKept)
 	}
+}
+
+// originRow describes the group from which a vhost has last moved, as of that move. A client may still know
+// its ended session by an id of that group.
+type originRow struct {
+	Group                           uint64
+	Generation, Sessions, Inherited uint64 // as in headerRow
+}
+
+func (r *originRow) code(c *codec.Coder) {
+	c.U64(&r.Group)
+	c.U64(&r.Generation)
+	c.U64(&r.Sessions)
+	c.U64(&r.Inherited)
+}
+
+func (g *groupWide) asOrigin() originRow {
+	if !g.has(feature.ExactResume) {
+		return originRow{}
+	}
+	return originRow{g.group, g.header.Generation, g.header.Sessions, g.header.Inherited}
+}
+
+// hadSession reports whether the group's history includes the session that a client wants to resume.
+func (r originRow) hadSession(x *entry.AttachExact) bool {
+	last := r.Sessions
+	if x.Generation < r.Generation {
+		last = r.Inherited
+	}
+	return x.Group == r.Group && x.Session <= last
+}
+
+// lostSession reports whether a session is missing because of a promotion, and not because it has ended.
+func (v *vhost) lostSession(cx *context, x *entry.AttachExact) bool {
+	endedBeforeMove := v.Origin != originRow{} && v.Origin.hadSession(x)
+	return x.Generation < cx.header.Generation && !cx.asOrigin().hadSession(x) && !endedBeforeMove
 }

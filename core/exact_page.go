@@ -1,6 +1,9 @@
 package core
 
-import "github.com/understudy-mq/understudy/core/message"
+import (
+	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/message"
+)
 
 // pageRow has consecutive effects of a transcript, all from one entry.
 type pageRow struct {
@@ -17,14 +20,14 @@ type page struct {
 	bodies int // Invariant: the total size of Contents
 }
 
-func (p *page) key(dst []byte) []byte { return keyOf(dst, tablePage, p.Session, p.First) }
+func (p *page) key(dst []byte) []byte { return codec.Key(dst, tablePage, p.Session, p.First) }
 
-func (p *pageRow) code(c *rowCoder) {
-	c.u64(&p.Session)
-	c.u64(&p.First)
-	c.u32(&p.Count)
-	c.bytes(&p.Effects)
-	c.parts(&p.Contents)
+func (p *pageRow) code(c *codec.Coder) {
+	c.U64(&p.Session)
+	c.U64(&p.First)
+	c.U32(&p.Count)
+	c.Bytes(&p.Effects)
+	c.Parts(&p.Contents)
 }
 
 func (p *page) last() uint64 { return p.First + uint64(p.Count) - 1 }
@@ -40,9 +43,9 @@ func (p *page) add(e *Effect) []message.Part {
 	}
 	added := p.Contents[from:]
 	contents := uint64(len(added))
-	c := rowCoder{buf: p.Effects, encoding: true}
-	c.storedEffect(e, &contents)
-	p.Effects = c.buf
+	c := codec.Coder{Buf: p.Effects, Encoding: true}
+	codeStoredEffect(&c, e, &contents)
+	p.Effects = c.Buf
 	p.Count++
 	p.bodies += partsBytes(added)
 	return added
@@ -50,12 +53,12 @@ func (p *page) add(e *Effect) []message.Part {
 
 // appendEffects decodes the page's effects, and reports whether they are well-formed.
 func (p *pageRow) appendEffects(list []Effect) (_ []Effect, ok bool) {
-	c := rowCoder{buf: p.Effects}
+	c := codec.Coder{Buf: p.Effects}
 	rest := p.Contents
 	for i := range min(p.Count, pageEffects) {
 		var contents uint64
 		e := appended(&list)
-		c.storedEffect(e, &contents)
+		codeStoredEffect(&c, e, &contents)
 		e.Numbered = true
 		e.Sequence = uint32(p.First) + i
 		if contents > uint64(len(rest)) {
@@ -70,45 +73,45 @@ func (p *pageRow) appendEffects(list []Effect) (_ []Effect, ok bool) {
 		}
 		rest = rest[contents:]
 	}
-	return list, c.err == nil && len(c.buf)+len(rest) == 0 && p.Count > 0 && p.Count <= pageEffects
+	return list, c.Err == nil && len(c.Buf)+len(rest) == 0 && p.Count > 0 && p.Count <= pageEffects
 }
 
-// storedEffect codes the fields of an effect that are the same on every replica and for every connection.
+// codeStoredEffect codes the fields of an effect that are the same on every replica and for every connection.
 // contents is the number of its elements in pageRow.Contents.
-func (c *rowCoder) storedEffect(e *Effect, contents *uint64) {
+func codeStoredEffect(c *codec.Coder, e *Effect, contents *uint64) {
 	extra := storedExtra(e.Extra)
 	hasExtra := extra != nil
 	hasStatus := e.Status != nil
-	c.u8((*uint8)(&e.Kind))
-	c.booleans(&e.Redelivered, &e.NoAck, &e.Windowed, &e.Grouped, &e.Active, &hasExtra, &hasStatus, &e.Resent)
-	c.u16(&e.Channel)
-	c.u64(&e.Tag)
-	c.u64(&e.Number)
-	c.str(&e.Name)
-	c.u64(contents)
+	c.U8((*uint8)(&e.Kind))
+	c.Bools(&e.Redelivered, &e.NoAck, &e.Windowed, &e.Grouped, &e.Active, &hasExtra, &hasStatus, &e.Resent)
+	c.U16(&e.Channel)
+	c.U64(&e.Tag)
+	c.U64(&e.Number)
+	c.Text(&e.Name)
+	c.U64(contents)
 	if hasExtra {
-		c.extra(allocated(&extra))
+		codeExtra(c, allocated(&extra))
 	}
-	if !c.encoding {
+	if !c.Encoding {
 		e.Extra = extra
 	}
 	if e.Kind == EffectDelivered {
 		return
 	}
-	c.u8((*uint8)(&e.Command))
-	c.u8((*uint8)(&e.Code))
-	c.u8((*uint8)(&e.Outcome))
-	c.u32(&e.Count)
-	c.u32(&e.Messages)
-	c.u32(&e.Consumers)
-	c.str(&e.Text)
+	c.U8((*uint8)(&e.Command))
+	c.U8((*uint8)(&e.Code))
+	c.U8((*uint8)(&e.Outcome))
+	c.U32(&e.Count)
+	c.U32(&e.Messages)
+	c.U32(&e.Consumers)
+	c.Text(&e.Text)
 	if hasStatus {
-		c.sessionStatus(allocated(&e.Status))
+		codeSessionStatus(c, allocated(&e.Status))
 	}
 	if e.Kind == EffectReading {
-		c.u64(&e.Request)
-		c.u64(&e.Incarnation)
-		c.bytes(&e.Record)
+		c.U64(&e.Request)
+		c.U64(&e.Incarnation)
+		c.Bytes(&e.Record)
 	}
 }
 

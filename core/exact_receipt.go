@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 )
 
@@ -19,20 +20,20 @@ type sentDelivery struct {
 }
 
 // deliveriesUpTo yields the deliveries after a transcript's last receipt, up to the effect with the number last.
-func (m *Machine) deliveriesUpTo(t *transcript, last uint64) iter.Seq[sentDelivery] {
+func (t *transcript) deliveriesUpTo(cx *context, last uint64) iter.Seq[sentDelivery] {
 	return func(yield func(sentDelivery) bool) {
 		for i := 0; i < len(t.pages) && t.pages[i].First <= last; i++ {
 			p := t.pages[i]
-			m.steps += int(p.Count) * stepsVisit
+			cx.steps += int(p.Count) * stepsVisit
 			if len(p.Contents) == 0 {
 				continue
 			}
-			m.steps += len(p.Effects) / rowBytes
-			c := rowCoder{buf: p.Effects}
+			cx.steps += len(p.Effects) / rowBytes
+			c := codec.Coder{Buf: p.Effects}
 			for number := p.First; number <= min(p.last(), last); number++ {
 				var e Effect
 				var contents uint64
-				c.storedEffect(&e, &contents)
+				codeStoredEffect(&c, &e, &contents)
 				delivers := e.Kind == EffectDelivered || e.Kind == EffectGot
 				if delivers && number > t.Received && !yield(sentDelivery{e.Channel, e.Tag, e.Number}) {
 					return
@@ -57,7 +58,7 @@ func (s *session) inFlightAs(d sentDelivery) (*channel, *ledger.Record) {
 func (m *Machine) noteReceived(s *session, received uint64) {
 	t := s.transcript
 	if s.noAck > 0 && received > t.Received {
-		for d := range m.deliveriesUpTo(t, received) {
+		for d := range t.deliveriesUpTo(&m.context, received) {
 			m.dropIfNoAck(s, d)
 		}
 	}
@@ -94,13 +95,13 @@ func (m *Machine) applyLeaseUpdate(x *entry.LeaseUpdate) {
 	if x.Release && !s.parks() && !t.Released {
 		m.releaseHoldings(s)
 	}
-	m.continueAfterStall(s, stalled)
+	s.continueAfterStall(&m.context, stalled)
 }
 
 // returnUnreceived undoes the deliveries after a session's final receipt, except the first written ones.
 func (m *Machine) returnUnreceived(s *session, written int) {
 	m.sealTranscripts()
-	all := slices.Collect(m.deliveriesUpTo(s.transcript, s.transcript.Last))
+	all := slices.Collect(s.transcript.deliveriesUpTo(&m.context, s.transcript.Last))
 	written = min(written, len(all))
 	for _, d := range all[:written] {
 		m.dropIfNoAck(s, d)
@@ -114,7 +115,7 @@ func (m *Machine) returnUnreceived(s *session, written int) {
 
 // undoDelivery returns a message to its place in its queue, and counts no attempt. flags are added to its own.
 func (m *Machine) undoDelivery(h *channel, tag uint64, flags uint32) {
-	r, q := m.takeFlight(h, tag)
+	r, q := h.takeFlight(&m.context, tag)
 	r.Flags = r.Flags&^flagNoAck | flags
 	if m.observer != nil {
 		m.observer.returned(h, q, r, TroubleConnection)
@@ -123,7 +124,7 @@ func (m *Machine) undoDelivery(h *channel, tag uint64, flags uint32) {
 		m.dispose(h.session.vhost, nil, &r.Ref)
 		return
 	}
-	m.enqueue(q, r.Ref)
+	q.enqueue(&m.context, r.Ref)
 }
 
 // returnNoAck requeues the no-ack deliveries of a named session, and flags them, because a leased session's

@@ -4,8 +4,10 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/grouping"
 	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -25,11 +27,11 @@ type voidTags struct {
 	Gathered    bool // the open transaction settles them
 }
 
-func (h *channelRow) codeVoid(c *rowCoder) {
-	codeEach(c, &h.Void, func(x *voidTags) {
-		c.u64(&x.First)
-		c.u64(&x.Last)
-		c.boolean(&x.Gathered)
+func (h *channelRow) codeVoid(c *codec.Coder) {
+	codec.Each(c, &h.Void, func(x *voidTags) {
+		c.U64(&x.First)
+		c.U64(&x.Last)
+		c.Bool(&x.Gathered)
 	})
 }
 
@@ -58,76 +60,76 @@ func (s *session) redoes() bool { return s.exact() && (s.transcript.Redoing || s
 
 // noteUnroutable ends a connection whose queue a promotion may have lost. Its application would otherwise get
 // confirms forever, and never declare that queue again.
-func (m *Machine) noteUnroutable(s *session, p *publication) {
-	m.noteUndelivered(s)
+func (s *session) noteUnroutable(cx *context, p *publication) {
+	s.noteUndelivered(cx)
 	if s.exact() && s.transcript.LostTopology {
-		returns := m.has(feature.CountedResends) && m.returnable(p) && !s.repeats() // its node reports a return as a discard
-		m.diverge(s, "a standby was promoted without some queues or bindings, and a message is unroutable").Active = !returns
+		returns := cx.has(feature.CountedResends) && p.returnable(cx) && !s.repeats() // its node reports a return as a discard
+		s.diverge(cx, "a standby was promoted without some queues or bindings, and a message is unroutable").Active = !returns
 	}
 }
 
 // spareNewer removes the queues from a repeated publish's routes in which its length limit could drop a message
 // that the promoted cluster has confirmed.
-func (m *Machine) spareNewer(s *session, routes []uint32, body uint64) []uint32 {
+func (s *session) spareNewer(cx *context, routes []uint32, body uint64) []uint32 {
 	v := s.vhost
 	kept := slices.DeleteFunc(routes, func(id uint32) bool {
 		q := v.queueByID(id)
-		if q.stream != nil || q.set.overflow != dropHead || !q.full(body) {
+		if q.stream != nil || q.set.Overflow != settings.DropHead || !q.full(body) {
 			return false
 		}
 		// One message can displace many under a limit of bytes, and a lost policy may have raised the limit.
-		newer := q.set.maxBytes != none || s.transcript.LostTopology
-		m.steps += len(q.ready.more)
-		q.ready.heads(func(r ready.Ref) { newer = newer || v.Messages-r.Number < gapWide })
+		newer := q.set.MaxBytes != none || s.transcript.LostTopology
+		cx.steps += q.ready.Count() - 1
+		q.ready.Heads(func(r ready.Ref) { newer = newer || v.Messages-r.Number < gapWide })
 		return newer
 	})
 	if len(kept) < len(routes) {
-		m.noteFullQueue(s)
+		s.noteFullQueue(cx)
 	}
 	return kept
 }
 
 // noteFullQueue records that a full queue has not taken a publish. The application takes a resent publish for
 // stored, so its sidecar must learn of the loss, and stop the workers whose result the publish may be.
-func (m *Machine) noteFullQueue(s *session) {
-	m.noteUndelivered(s)
+func (s *session) noteFullQueue(cx *context) {
+	s.noteUndelivered(cx)
 	if s.repeats() {
-		m.diverge(s, "the promoted standby has rejected a message that the former primary had taken, because a queue is full").Active = true
-	} else if m.onlyResends(s) {
-		m.reportDiscards(s, 1, "a full queue has rejected a message")
+		s.diverge(cx, "the promoted standby has rejected a message that the former primary had taken, because a queue is full").Active = true
+	} else if s.onlyResends() {
+		s.reportDiscards(cx, 1, "a full queue has rejected a message")
 	}
 }
 
 // onlyResends reports whether no application will get the result of a session's current command. Its client then learns
 // of a lost publish only from reportDiscards.
-func (m *Machine) onlyResends(s *session) bool {
-	return s.leased() && (s.transcript.Again || s.transcript.Recovering) && m.has(feature.CountedResends)
+func (s *session) onlyResends() bool {
+	return s.leased() && (s.transcript.Again || s.transcript.Recovering) && s.vhost.has(feature.CountedResends)
 }
 
 // reportDiscards is diverge for a failure that has dropped a number of publishes, which may be 0.
-func (m *Machine) reportDiscards(s *session, publishes int, text string) {
-	e := m.diverge(s, text)
+func (s *session) reportDiscards(cx *context, publishes int, text string) {
+	e := s.diverge(cx, text)
 	e.Active = publishes > 0
 	e.Count = uint32(publishes)
 }
 
 // sparesTransacted reports whether a refusal ends only a channel's open transaction. A failed channel would ignore the
 // resent publishes that follow, and nobody would count them.
-func (m *Machine) sparesTransacted(h *channel, kind entry.Kind) bool {
+func (h *channel) sparesTransacted(kind entry.Kind) bool {
 	ofTransaction := kind == entry.KindPublish || kind == entry.KindSettle || kind == entry.KindTxCommit || kind == entry.KindDischarge
-	return h.Tx && ofTransaction && h.session.leased() && h.session.recovers(kind) && m.has(feature.CountedResends)
+	return h.Tx && ofTransaction && h.session.leased() && h.session.recovers(kind) && h.session.vhost.has(feature.CountedResends)
 }
 
 // refuseTransacted is refuse if sparesTransacted reports true.
 func (m *Machine) refuseTransacted(h *channel, kind entry.Kind, text string) {
 	switch kind {
 	case entry.KindPublish:
-		m.dropParts(h)
+		h.dropParts(&m.context)
 		m.spoil(h, 1, text)
 	case entry.KindSettle:
 		m.spoil(h, 0, text)
 	default:
-		m.reportDiscards(h.session, len(h.Pending), text)
+		h.session.reportDiscards(&m.context, len(h.Pending), text)
 		m.requeueTransaction(h)
 	}
 }
@@ -135,7 +137,7 @@ func (m *Machine) refuseTransacted(h *channel, kind entry.Kind, text string) {
 // spoil discards the publishes of an open transaction, and a number of refused ones. Without Spoilt, its commit would store
 // the later ones alone.
 func (m *Machine) spoil(h *channel, refused int, text string) {
-	m.reportDiscards(h.session, len(h.Pending)+refused, text)
+	h.session.reportDiscards(&m.context, len(h.Pending)+refused, text)
 	m.rollback(h)
 	h.Spoilt = true
 }
@@ -148,18 +150,18 @@ func (s *session) mutes() bool { return s.exact() && s.transcript.Closed }
 
 // noteUndelivered records that a publish has reached no queue. If the publish is a repeated one, it may be a job's
 // result that the lost primary had stored. Acknowledging that job would then lose both.
-func (m *Machine) noteUndelivered(s *session) {
+func (s *session) noteUndelivered(cx *context) {
 	if s.redoes() {
 		s.transcript.Diverged = true
-		m.touch(s.transcript)
+		cx.touch(s.transcript)
 	}
 }
 
 // diverge tells a leased session's client that a command has failed which the application takes for done.
 // The caller sets the effect's Active if that has discarded a publish, and Count if there are several.
-func (m *Machine) diverge(s *session, text string) *Effect {
+func (s *session) diverge(cx *context, text string) *Effect {
 	s.transcript.Diverged = true
-	e := m.emit(s, EffectStatus, 0)
+	e := s.emit(cx, EffectStatus, 0)
 	e.Command = entry.KindRedo
 	e.Text = text
 	return e
@@ -183,16 +185,16 @@ func (m *Machine) applyReinstate(x *entry.Reinstate) {
 		return
 	}
 	if x.Tag-1 > h.LastTag {
-		m.addVoid(h, voidTags{First: h.LastTag + 1, Last: x.Tag - 1})
-		m.skipTags(h, x.Tag-1)
+		h.addVoid(&m.context, voidTags{First: h.LastTag + 1, Last: x.Tag - 1})
+		h.skipTags(&m.context, x.Tag-1)
 	}
 	q, c := m.sourceOfLost(h, x)
-	r, found := m.takeLost(h, q, c, x)
+	r, found := h.takeLost(&m.context, q, c, x)
 	switch {
 	case !found:
-		m.skipTags(h, x.Tag)
+		h.skipTags(&m.context, x.Tag)
 		if !x.NoAck {
-			m.addVoid(h, voidTags{First: x.Tag, Last: x.Tag})
+			h.addVoid(&m.context, voidTags{First: x.Tag, Last: x.Tag})
 		}
 		return
 	case c == nil:
@@ -205,7 +207,7 @@ func (m *Machine) applyReinstate(x *entry.Reinstate) {
 	if x.NoAck {
 		m.drop(h, x.Tag)
 	}
-	m.wait(q)
+	q.wait(&m.context)
 }
 
 // reinstateKnown handles a lost delivery whose tag the channel has passed.
@@ -213,19 +215,19 @@ func (m *Machine) reinstateKnown(h *channel, x *entry.Reinstate) {
 	switch r := h.flight.Get(x.Tag); {
 	case x.Number == 0 || x.NoAck:
 	case r == nil:
-		m.addVoid(h, voidTags{First: x.Tag, Last: x.Tag})
+		h.addVoid(&m.context, voidTags{First: x.Tag, Last: x.Tag})
 	case r.Flags&(flagOwed|flagGathered) == flagOwed:
 		m.sendAgain(h, x.Tag)
 	}
 }
 
-func (m *Machine) skipTags(h *channel, last uint64) {
+func (h *channel) skipTags(cx *context, last uint64) {
 	if h.Granted > 0 { // the client has counted those deliveries, and would take further ones for a breach of its credit
 		h.Given += last - h.LastTag
 	}
 	h.LastTag = last
 	h.flight.Loaded(last)
-	m.touch(h)
+	cx.touch(h)
 }
 
 // sourceOfLost returns the queue of a lost delivery, or nil. The consumer is nil for a get.
@@ -240,7 +242,7 @@ func (m *Machine) sourceOfLost(h *channel, x *entry.Reinstate) (*queue, *consume
 }
 
 // takeLost takes the message of a lost delivery out of its queue, which may be nil.
-func (m *Machine) takeLost(h *channel, q *queue, c *consumer, x *entry.Reinstate) (ready.Ref, bool) {
+func (h *channel) takeLost(cx *context, q *queue, c *consumer, x *entry.Reinstate) (ready.Ref, bool) {
 	if q == nil || q.stream != nil || h.session.pressure() == reserveUsed {
 		return ready.Ref{}, false
 	}
@@ -256,21 +258,21 @@ func (m *Machine) takeLost(h *channel, q *queue, c *consumer, x *entry.Reinstate
 			return ready.Ref{}, false
 		}
 		if !x.NoAck {
-			m.storeTurn(q, q.groups.Deliver(key, to, m.header.Stamp))
+			q.storeTurn(cx, q.groups.Deliver(key, to, cx.header.Stamp))
 		}
 	}
-	m.steps += stepsItem + len(q.ready.more)*stepsVisit
-	r, found := q.ready.take(&m.queuePool, x.Number)
+	cx.steps += stepsItem + (q.ready.Count()-1)*stepsVisit
+	r, found := q.ready.Take(&cx.queuePool, x.Number)
 	if found {
-		m.taken(q, &r)
+		q.taken(cx, &r)
 	}
 	return r, found
 }
 
 // addVoid makes a range of tags void. Settling them is no error, and changes no message.
-func (m *Machine) addVoid(h *channel, x voidTags) {
+func (h *channel) addVoid(cx *context, x voidTags) {
 	h.Lapsed = max(h.Lapsed, x.Last)
-	m.touch(h)
+	cx.touch(h)
 	if n := len(h.Void); n > 0 {
 		last := &h.Void[n-1]
 		adjacent := last.Last+1 == x.First && last.Gathered == x.Gathered
@@ -283,33 +285,33 @@ func (m *Machine) addVoid(h *channel, x voidTags) {
 }
 
 // settleVoid applies a settlement to a channel's void tags.
-func (m *Machine) settleVoid(h *channel, x *settlement) {
-	m.steps += len(h.Void) * stepsVisit
-	m.touch(h)
+func (h *channel) settleVoid(cx *context, x *settlement) {
+	cx.steps += len(h.Void) * stepsVisit
+	cx.touch(h)
 	before := h.Void
 	h.Void = nil
 	for _, tags := range before {
 		first, last := max(tags.First, x.First), min(tags.Last, x.Last)
 		if tags.Gathered || first > last {
-			m.addVoid(h, tags)
+			h.addVoid(cx, tags)
 			continue
 		}
 		if tags.First < first {
-			m.addVoid(h, voidTags{First: tags.First, Last: first - 1})
+			h.addVoid(cx, voidTags{First: tags.First, Last: first - 1})
 		}
 		if h.Tx {
-			m.addVoid(h, voidTags{first, last, true})
+			h.addVoid(cx, voidTags{first, last, true})
 		}
 		if last < tags.Last {
-			m.addVoid(h, voidTags{First: last + 1, Last: tags.Last})
+			h.addVoid(cx, voidTags{First: last + 1, Last: tags.Last})
 		}
 	}
 }
 
 // commitsPartly reports whether a leased session's commit would apply its publishes without all its settlements,
 // or the reverse.
-func (m *Machine) commitsPartly(h *channel) bool {
-	m.steps += len(h.Void)
+func (h *channel) commitsPartly(cx *context) bool {
+	cx.steps += len(h.Void)
 	if h.Spoilt {
 		return true
 	}
@@ -325,8 +327,8 @@ func (m *Machine) dropTransaction(h *channel) {
 		m.refuse(h, entry.KindTxCommit, CodePreconditionFailed, VoidCommitText)
 		return
 	}
-	if s := h.session; s.transcript.Recovering && m.onlyResends(s) {
-		m.reportDiscards(s, len(h.Pending), VoidCommitText)
+	if s := h.session; s.transcript.Recovering && s.onlyResends() {
+		s.reportDiscards(&m.context, len(h.Pending), VoidCommitText)
 	}
 	m.requeueTransaction(h)
 }

@@ -3,6 +3,7 @@ package core
 import (
 	"slices"
 
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -44,30 +45,30 @@ type ResumedConsumer struct {
 // Resumption returns the contents of an exact session's EffectAttached.
 func (e *Effect) Resumption() *Resumption {
 	r := new(Resumption)
-	r.code(&rowCoder{buf: e.Record})
+	r.code(&codec.Coder{Buf: e.Record})
 	return r
 }
 
-func (r *Resumption) code(c *rowCoder) {
-	c.u64(&r.Received)
-	c.u64(&r.Last)
-	c.bytes(&r.Progress)
-	c.boolean(&r.AnswersEarly)
-	codeEach(c, &r.Channels, func(h *ResumedChannel) {
-		c.u16(&h.Number)
-		c.booleans(&h.Failed, &h.Confirm, &h.Tx, &h.Uncommitted)
-		c.u32(&h.Prefetch)
-		c.str(&h.LastQueue)
-		codeEach(c, &h.Consumers, func(x *ResumedConsumer) {
-			c.str(&x.Tag)
-			c.str(&x.Queue)
-			c.u64(&x.SkippedFrom)
-			c.u64(&x.SkippedTo)
+func (r *Resumption) code(c *codec.Coder) {
+	c.U64(&r.Received)
+	c.U64(&r.Last)
+	c.Bytes(&r.Progress)
+	c.Bool(&r.AnswersEarly)
+	codec.Each(c, &r.Channels, func(h *ResumedChannel) {
+		c.U16(&h.Number)
+		c.Bools(&h.Failed, &h.Confirm, &h.Tx, &h.Uncommitted)
+		c.U32(&h.Prefetch)
+		c.Text(&h.LastQueue)
+		codec.Each(c, &h.Consumers, func(x *ResumedConsumer) {
+			c.Text(&x.Tag)
+			c.Text(&x.Queue)
+			c.U64(&x.SkippedFrom)
+			c.U64(&x.SkippedTo)
 		})
 	})
-	if c.tail(r.Leased) {
-		c.booleans(&r.Leased, &r.Named, &r.Released)
-		c.u64(&r.Number)
+	if c.Tail(r.Leased) {
+		c.Bools(&r.Leased, &r.Named, &r.Released)
+		c.U64(&r.Number)
 	}
 }
 
@@ -95,23 +96,23 @@ func (m *Machine) encodeResumption(s *session, received uint64, promoted bool) [
 			}
 			consumer := ResumedConsumer{Tag: c.Tag, Queue: c.queue.Name}
 			if promoted && c.queue.stream != nil {
-				consumer.SkippedFrom, consumer.SkippedTo = m.lastJump(c.queue.stream)
+				consumer.SkippedFrom, consumer.SkippedTo = c.queue.stream.lastJump(&m.context)
 			}
 			x.Consumers = append(x.Consumers, consumer)
 		}
 		r.Channels = append(r.Channels, x)
 	}
-	c := rowCoder{encoding: true}
+	c := codec.Coder{Encoding: true}
 	r.code(&c)
-	m.steps += len(c.buf) / 8
-	return c.buf
+	m.steps += len(c.Buf) / 8
+	return c.Buf
 }
 
 // lastJump returns the offsets that the last promotion has skipped in a stream. A segment lasts at least a
 // second, and a session soon expires, so only the newest segments are searched.
-func (m *Machine) lastJump(s *streamState) (from, to uint64) {
+func (s *streamState) lastJump(cx *context) (from, to uint64) {
 	const searched = 64
-	m.steps += searched
+	cx.steps += searched
 	to = s.First
 	for _, x := range slices.Backward(s.closed[max(len(s.closed)-searched, 0):]) {
 		if x.Next != to {
@@ -119,7 +120,7 @@ func (m *Machine) lastJump(s *streamState) (from, to uint64) {
 		}
 		to = x.First
 	}
-	if to < gapWide && m.has(feature.KeptOffsets) { // the offsets have never jumped
+	if to < gapWide && cx.has(feature.KeptOffsets) { // the offsets have never jumped
 		return 0, 0
 	}
 	return to - min(to, gapWide), to

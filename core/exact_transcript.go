@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -13,7 +14,7 @@ import (
 // them, and are stored as immutable pages at the end of the entry.
 
 const (
-	tableTranscript table = iota + 56
+	tableTranscript codec.Table = iota + 56
 	tablePage
 )
 
@@ -78,19 +79,19 @@ type transcript struct {
 	unsealedEffects, unsealedBytes int
 }
 
-func (t *transcript) key(dst []byte) []byte { return keyOf(dst, tableTranscript, t.Session) }
+func (t *transcript) key(dst []byte) []byte { return codec.Key(dst, tableTranscript, t.Session) }
 
-func (t *transcriptRow) code(c *rowCoder) {
-	c.u64(&t.Session)
-	c.u64(&t.Last)
-	c.u64(&t.Attempt)
-	c.u64(&t.Submits)
-	c.bytes(&t.Progress)
-	c.boolean(&t.Recovering)
-	c.u64(&t.Generation)
-	codeEach(c, &t.Forks, func(f *fork) {
-		c.u64(&f.Generation)
-		c.u64(&f.Last)
+func (t *transcriptRow) code(c *codec.Coder) {
+	c.U64(&t.Session)
+	c.U64(&t.Last)
+	c.U64(&t.Attempt)
+	c.U64(&t.Submits)
+	c.Bytes(&t.Progress)
+	c.Bool(&t.Recovering)
+	c.U64(&t.Generation)
+	codec.Each(c, &t.Forks, func(f *fork) {
+		c.U64(&f.Generation)
+		c.U64(&f.Last)
 	})
 	t.codeLease(c)
 }
@@ -139,11 +140,11 @@ func (t *transcript) overflows() bool {
 func (t *transcript) teardownSteps() int { return len(t.allPages()) * stepsRow }
 
 // noteFork must be called before a transcript gets a new effect, and before it is compared with a client's.
-func (m *Machine) noteFork(t *transcript) {
-	if t.Generation != m.header.Generation {
-		t.Generation = m.header.Generation
+func (t *transcript) noteFork(cx *context) {
+	if t.Generation != cx.header.Generation {
+		t.Generation = cx.header.Generation
 		t.Forks = append(t.Forks, fork{t.Generation, t.Last})
-		m.touch(t)
+		cx.touch(t)
 	}
 }
 
@@ -158,49 +159,49 @@ func (t *transcript) shared(x *entry.AttachExact) uint64 {
 }
 
 // emitExact is emit for an exact session. It never returns nil.
-func (m *Machine) emitExact(s *session, kind EffectKind, channel uint16) *Effect {
+func (s *session) emitExact(cx *context, kind EffectKind, channel uint16) *Effect {
 	t := s.transcript
-	m.steps += stepsTranscript
+	cx.steps += stepsTranscript
 	if !t.open {
 		t.open = true
-		m.steps += stepsRow
-		m.noteFork(t)
-		m.touch(t)
+		cx.steps += stepsRow
+		t.noteFork(cx)
+		cx.touch(t)
 	}
-	s.lastEffect = int32(len(m.unsealed))
-	e := appended(&m.unsealed)
+	s.lastEffect = int32(len(cx.unsealed))
+	e := appended(&cx.unsealed)
 	e.Kind = kind
 	e.Channel = channel
-	m.addressExact(e, s)
+	s.addressExact(cx, e)
 	return e
 }
 
-func (m *Machine) addressExact(e *Effect, s *session) {
+func (s *session) addressExact(cx *context, e *Effect) {
 	e.Session = s.ID
 	e.Epoch = s.Epoch
 	e.Node = s.Node
-	e.Unsynced = m.relaxed && m.mustBeSynced(s, e.Kind)
+	e.Unsynced = cx.relaxed && s.mustBeSynced(e.Kind)
 }
 
 // confirmExact is confirm for an exact session. The effect's Tag is the number of its last publish.
-func (m *Machine) confirmExact(h *channel, kind EffectKind, queue string) (begun *Effect) {
+func (h *channel) confirmExact(cx *context, kind EffectKind, queue string) (begun *Effect) {
 	s := h.session
 	h.Answered++
-	m.touchInline(h, &h.meta)
+	cx.touchInline(h, &h.meta)
 	if s.mutes() {
-		if kind == EffectNacked && !m.has(feature.CountedResends) { // otherwise the cause of the nack has reported it
-			m.diverge(s, "the full queue '"+queue+"' has rejected a message").Active = true
+		if kind == EffectNacked && !cx.has(feature.CountedResends) { // otherwise the cause of the nack has reported it
+			s.diverge(cx, "the full queue '"+queue+"' has rejected a message").Active = true
 		}
 		return nil
 	}
 	if s.transcript.open {
-		if e := &m.unsealed[s.lastEffect]; e.Kind == kind && e.Channel == h.Number && e.Name == queue {
+		if e := &cx.unsealed[s.lastEffect]; e.Kind == kind && e.Channel == h.Number && e.Name == queue {
 			e.Count++
 			e.Tag = h.Answered
 			return nil
 		}
 	}
-	e := m.emitExact(s, kind, h.Number)
+	e := s.emitExact(cx, kind, h.Number)
 	e.Count = 1
 	e.Name = queue
 	e.Tag = h.Answered
@@ -214,10 +215,10 @@ func (m *Machine) weighDelivery(t *transcript, e *Effect) {
 	t.unsealedBytes += int(e.Size) + partsBytes(e.Parts)
 	m.steps += len(e.Parts) * stepsVisit
 	if extra := storedExtra(e.Extra); extra != nil {
-		m.coder = rowCoder{buf: m.coder.buf[:0], encoding: true}
-		m.coder.extra(extra)
-		t.unsealedBytes += len(m.coder.buf)
-		m.steps += len(m.coder.buf) / 2
+		m.coder = codec.Coder{Buf: m.coder.Buf[:0], Encoding: true}
+		codeExtra(&m.coder, extra)
+		t.unsealedBytes += len(m.coder.Buf)
+		m.steps += len(m.coder.Buf) / 2
 	}
 }
 
@@ -245,7 +246,7 @@ func (m *Machine) sealTranscripts() {
 			s = m.session[e.Session]
 		}
 		if s != nil && !e.Numbered && transcribed(e) {
-			m.transcribe(s.transcript, e)
+			s.transcript.transcribe(&m.context, e)
 		}
 	}
 	for i := range m.unsealed {
@@ -254,7 +255,7 @@ func (m *Machine) sealTranscripts() {
 			s = m.session[e.Session]
 		}
 		if s != nil && s.transcript.open {
-			m.finishSeal(s.transcript)
+			s.transcript.finishSeal(&m.context)
 		}
 		if s != nil && e.Kind == EffectAdvanced {
 			e.Loc = message.NewLoc(m.index, 0)
@@ -280,27 +281,27 @@ func (m *Machine) sealTranscripts() {
 }
 
 // finishSeal replaces the estimates of a transcript's new effects by their stored sizes.
-func (m *Machine) finishSeal(t *transcript) {
+func (t *transcript) finishSeal(cx *context) {
 	t.open = false
 	t.unsealedEffects = 0
 	t.unsealedBytes = 0
 	if t.overflows() {
-		m.touch(t.session) // a Tick ends the session
+		cx.touch(t.session) // a Tick ends the session
 	}
 }
 
 // transcribe numbers an effect, and appends it to a page of the current entry.
-func (m *Machine) transcribe(t *transcript, e *Effect) {
+func (t *transcript) transcribe(cx *context, e *Effect) {
 	t.Last++
 	e.Numbered = true
 	e.Sequence = uint32(t.Last)
 	if n := len(t.pages); n == 0 || !t.pages[n-1].touched || t.pages[n-1].full() {
 		t.pages = append(t.pages, &page{pageRow: pageRow{Session: t.Session, First: t.Last}})
-		m.touch(t.pages[n])
+		cx.touch(t.pages[n])
 	}
 	p := t.pages[len(t.pages)-1]
 	t.count(p, -1)
-	m.live.addParts(p.add(e))
+	cx.live.AddParts(p.add(e))
 	t.count(p, 1)
 }
 
@@ -318,54 +319,54 @@ func (t *transcript) addPage(p *page) {
 }
 
 // forgetEffects frees the pages whose effects all have a number up to last.
-func (m *Machine) forgetEffects(t *transcript, last uint64) {
+func (t *transcript) forgetEffects(cx *context, last uint64) {
 	for len(t.pages) > 0 && t.pages[0].last() <= last {
 		p := t.pages[0]
 		t.pages[0] = nil
 		t.pages = t.pages[1:]
 		t.count(p, -1)
-		m.live.removeParts(p.Contents)
-		m.steps += len(p.Contents)
+		cx.live.RemoveParts(p.Contents)
+		cx.steps += len(p.Contents)
 		p.Effects = nil
 		p.Contents = nil
 		p.weight = 0
 		p.gone = true
-		m.touch(p)
+		cx.touch(p)
 	}
 }
 
-// endTranscript deletes the transcript of a session that ends.
-func (m *Machine) endTranscript(t *transcript) {
-	m.forgetEffects(t, t.Last)
+// end deletes the transcript of a session that ends.
+func (t *transcript) end(cx *context) {
+	t.forgetEffects(cx, t.Last)
 	t.gone = true
-	m.touch(t)
+	cx.touch(t)
 }
 
 // resendEffects emits the stored effects that follow the one with the number received.
-func (m *Machine) resendEffects(t *transcript, received uint64) {
+func (t *transcript) resendEffects(cx *context, received uint64) {
 	for _, p := range t.pages {
-		m.steps += stepsVisit
+		cx.steps += stepsVisit
 		if p.last() <= received {
 			continue
 		}
-		m.steps += int(p.Count)*stepsTranscript + len(p.Effects)/rowBytes
-		from := len(m.unsealed)
-		m.unsealed, _ = p.appendEffects(m.unsealed) // a page is checked when it is loaded
+		cx.steps += int(p.Count)*stepsTranscript + len(p.Effects)/rowBytes
+		from := len(cx.unsealed)
+		cx.unsealed, _ = p.appendEffects(cx.unsealed) // a page is checked when it is loaded
 		if p.First <= received {
-			m.unsealed = slices.Delete(m.unsealed, from, from+int(received-p.First+1))
+			cx.unsealed = slices.Delete(cx.unsealed, from, from+int(received-p.First+1))
 		}
-		for i := from; i < len(m.unsealed); i++ {
-			m.addressExact(&m.unsealed[i], t.session)
+		for i := from; i < len(cx.unsealed); i++ {
+			t.session.addressExact(cx, &cx.unsealed[i])
 		}
 	}
 }
 
-func (m *Machine) loadTranscript(c *rowCoder) {
+func (m *Machine) loadTranscript(c *codec.Coder) {
 	var row transcriptRow
 	row.code(c)
 	s := m.session[row.Session]
 	if s == nil || !s.named() {
-		c.fail("the transcript's session is missing")
+		c.Fail("the transcript's session is missing")
 		return
 	}
 	s.setTranscript(row)
@@ -384,21 +385,21 @@ func (s *session) setTranscript(row transcriptRow) {
 	s.transcript.transcriptRow = row
 }
 
-func (m *Machine) loadPage(c *rowCoder) {
+func (m *Machine) loadPage(c *codec.Coder) {
 	p := &page{meta: meta{stored: true}}
 	p.code(c)
 	if _, ok := p.appendEffects(nil); !ok {
-		c.fail("a page of a transcript is malformed")
+		c.Fail("a page of a transcript is malformed")
 	} else if t := m.transcriptOf(c, p.Session); t != nil {
 		t.addPage(p)
 	}
 }
 
-func (m *Machine) transcriptOf(c *rowCoder, id uint64) *transcript {
+func (m *Machine) transcriptOf(c *codec.Coder, id uint64) *transcript {
 	if s := m.session[id]; s != nil && s.exact() {
 		return s.transcript
 	}
-	c.fail("the transcript's session is missing")
+	c.Fail("the transcript's session is missing")
 	return nil
 }
 

@@ -6,7 +6,9 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/route"
+	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -43,26 +45,26 @@ type exchange struct {
 }
 
 func (x *exchange) key(dst []byte) []byte {
-	return append(keyOf(dst, tableExchange, uint64(x.Vhost)), x.Name...)
+	return append(codec.Key(dst, tableExchange, uint64(x.Vhost)), x.Name...)
 }
 
-func (x *exchangeRow) code(c *rowCoder) {
-	c.u32(&x.Vhost)
-	c.str(&x.Name)
-	c.u8((*uint8)(&x.Type))
-	c.boolean(&x.Durable)
-	c.boolean(&x.AutoDelete)
-	c.boolean(&x.Internal)
-	c.boolean(&x.Delayed)
-	c.bytes(&x.Arguments)
+func (x *exchangeRow) code(c *codec.Coder) {
+	c.U32(&x.Vhost)
+	c.Text(&x.Name)
+	c.U8((*uint8)(&x.Type))
+	c.Bool(&x.Durable)
+	c.Bool(&x.AutoDelete)
+	c.Bool(&x.Internal)
+	c.Bool(&x.Delayed)
+	c.Bytes(&x.Arguments)
 	hashes := x.hashingRow != hashingRow{}
-	if c.tail(x.chosenRow != chosenRow{} || x.Cache != 0 || hashes) {
+	if c.Tail(x.chosenRow != chosenRow{} || x.Cache != 0 || hashes) {
 		x.chosenRow.code(c)
 	}
-	if c.tail(x.Cache != 0 || hashes) {
-		c.u32(&x.Cache)
+	if c.Tail(x.Cache != 0 || hashes) {
+		c.U32(&x.Cache)
 	}
-	if c.tail(hashes) {
+	if c.Tail(hashes) {
 		x.hashingRow.code(c)
 	}
 }
@@ -122,12 +124,12 @@ const typeUpstream = "x-federation-upstream"
 func (v *vhost) exchangeType(x *entry.ExchangeDeclare) (kind route.Kind, delayed, ok bool) {
 	name := x.Type
 	if delayed = name == typeDelayed; delayed {
-		name = text(tableOf(x.Arguments), "x-delayed-type")
+		name = message.TableOf(x.Arguments).Text("x-delayed-type")
 	}
 	if name == typeUpstream && v.has(feature.UpstreamExchange) {
 		return route.Fanout, false, true
 	}
-	if name == typeDeduplicating {
+	if name == settings.TypeDeduplicating {
 		return route.Fanout, delayed, v.has(feature.Deduplication)
 	}
 	kind, ok = route.ParseKind(name)
@@ -142,16 +144,10 @@ func (x *exchange) typeName() string {
 		return typeDelayed
 	}
 	if x.Cache != 0 {
-		return typeDeduplicating
+		return settings.TypeDeduplicating
 	}
 	return x.Type.String()
 }
-
-const (
-	argumentAlternate    = "alternate-exchange"
-	argumentHashHeader   = "hash-header"
-	argumentHashProperty = "hash-property"
-)
 
 // checkExchangeArguments validates the arguments of a new exchange.
 func (v *vhost) checkExchangeArguments(x *entry.ExchangeDeclare) (Code, string) {
@@ -159,7 +155,7 @@ func (v *vhost) checkExchangeArguments(x *entry.ExchangeDeclare) (Code, string) 
 	if err != nil {
 		return CodeSyntaxError, "malformed arguments: " + err.Error()
 	}
-	for _, key := range [...]string{argumentAlternate, argumentHashHeader} {
+	for _, key := range [...]string{settings.ArgumentAlternate, settings.ArgumentHashHeader} {
 		if value, ok := t.Get(key); ok {
 			if _, isText := value.(string); !isText {
 				return CodePreconditionFailed, fmt.Sprintf("invalid type '%s' for arg '%s' in %s",
@@ -168,26 +164,26 @@ func (v *vhost) checkExchangeArguments(x *entry.ExchangeDeclare) (Code, string) 
 		}
 	}
 	if declaresDeduplication(x) {
-		return v.checkCache(x.Name, t)
+		return preconditionFailed(settings.RefuseCache(v.named("exchange", x.Name), t))
 	}
 	return v.checkHashed(x, t)
 }
 
 // checkHashed validates the hash-property argument of a consistent hash exchange.
 func (v *vhost) checkHashed(x *entry.ExchangeDeclare, t message.Table) (Code, string) {
-	property, ok := t.Get(argumentHashProperty)
+	property, ok := t.Get(settings.ArgumentHashProperty)
 	if kind, _, _ := v.exchangeType(x); !ok || kind != route.ConsistentHash {
 		return CodeOK, ""
 	}
-	_, byHeader := t.Get(argumentHashHeader)
+	_, byHeader := t.Get(settings.ArgumentHashHeader)
 	switch {
 	case !v.has(feature.HashByProperty) && x.Type == typeDelayed:
 		return CodeOK, ""
 	case !v.has(feature.HashByProperty):
 		return CodePreconditionFailed, fmt.Sprintf("arg '%s' for %s is not supported: hash by the routing key or a header",
-			argumentHashProperty, v.named("exchange", x.Name))
+			settings.ArgumentHashProperty, v.named("exchange", x.Name))
 	case byHeader:
-		return CodePreconditionFailed, argumentHashHeader + " and " + argumentHashProperty + " are mutually exclusive"
+		return CodePreconditionFailed, settings.ArgumentHashHeader + " and " + settings.ArgumentHashProperty + " are mutually exclusive"
 	case hashedProperty(t) == "":
 		return CodePreconditionFailed, fmt.Sprintf("Unsupported property: %v", property)
 	}
@@ -211,7 +207,7 @@ func (m *Machine) applyExchangeDeclare(x *entry.ExchangeDeclare) {
 		text = textDefaultExchange
 	case !x.Passive:
 		if code, text = v.checkExchangeDeclare(x, old); code == CodeOK && old == nil {
-			code, text = m.checkExchanges(v, x.Name)
+			code, text = v.checkExchanges(&m.context, x.Name)
 		}
 		if old != nil {
 			m.steps += len(old.Arguments)
@@ -251,7 +247,7 @@ func (v *vhost) checkExchangeDeclare(x *entry.ExchangeDeclare, old *exchange) (C
 	switch {
 	case !ok && declaresDeduplication(x):
 		return CodePreconditionFailed, fmt.Sprintf("exchange type '%s' needs feature level %d: finish the upgrade of the cluster",
-			typeDeduplicating, feature.Deduplication)
+			settings.TypeDeduplicating, feature.Deduplication)
 	case !ok && delayed:
 		return CodePreconditionFailed, "Invalid argument, 'x-delayed-type' must be an existing exchange type"
 	case !ok:
@@ -275,7 +271,7 @@ func (v *vhost) checkExchangeDeclare(x *entry.ExchangeDeclare, old *exchange) (C
 			return inequivalent(f.name, what, fmt.Sprint(f.got), fmt.Sprint(f.wants))
 		}
 	}
-	return compareArguments(what, old.Arguments, x.Arguments, exchangeArguments)
+	return compareArguments(what, old.Arguments, x.Arguments, settings.ExchangeArguments)
 }
 
 func inequivalent(field, what, got, current string) (Code, string) {
@@ -331,7 +327,7 @@ func (m *Machine) deleteDoomed(v *vhost) {
 			}
 		}
 	}
-	m.unlistExchanges(v)
+	v.unlistExchanges(&m.context)
 	clear(m.doomed)
 	m.doomed = m.doomed[:0]
 }
@@ -364,16 +360,16 @@ func (m *Machine) removeExchange(v *vhost, x *exchange) {
 
 // unlistExchanges takes the deleted exchanges out of their vhost's list, in one pass if there are
 // several.
-func (m *Machine) unlistExchanges(v *vhost) {
+func (v *vhost) unlistExchanges(cx *context) {
 	switch len(v.exchanges) - len(v.exchange) {
 	case 0:
 	case 1:
-		gone := slices.IndexFunc(m.doomed, func(x *exchange) bool { return x.gone })
-		at, _ := v.searchExchange(m.doomed[gone].Name)
-		m.steps += (len(v.exchanges) - at) / pointersMoved
+		gone := slices.IndexFunc(cx.doomed, func(x *exchange) bool { return x.gone })
+		at, _ := v.searchExchange(cx.doomed[gone].Name)
+		cx.steps += (len(v.exchanges) - at) / pointersMoved
 		v.exchanges = slices.Delete(v.exchanges, at, at+1)
 	default:
-		m.steps += len(v.exchanges)
+		cx.steps += len(v.exchanges)
 		v.exchanges = slices.DeleteFunc(v.exchanges, func(x *exchange) bool { return x.gone })
 	}
 }

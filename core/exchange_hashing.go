@@ -6,6 +6,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/route"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
@@ -27,9 +28,9 @@ type hashingRow struct {
 	LastPosition uint64        // in a ring, no binding has had a higher position
 }
 
-func (x *hashingRow) code(c *rowCoder) {
-	c.u8((*uint8)(&x.Hashing))
-	c.u64(&x.LastPosition)
+func (x *hashingRow) code(c *codec.Coder) {
+	c.U8((*uint8)(&x.Hashing))
+	c.U64(&x.LastPosition)
 }
 
 // hashing returns the exchange's method, or 0 if it is no hashing exchange.
@@ -76,7 +77,7 @@ func (v *vhost) givePosition(cmd *entry.Binding) {
 
 // takePosition decides the position of a new binding in its exchange's ring, if there is one. As in
 // RabbitMQ, only a destination's first binding to a consistent hash exchange gets keys.
-func (m *Machine) takePosition(b *binding) {
+func (b *binding) takePosition(cx *context) {
 	x := b.source
 	switch {
 	case !x.hasRing():
@@ -86,13 +87,13 @@ func (m *Machine) takePosition(b *binding) {
 	case b.Position == 0:
 		b.Position = x.LastPosition + 1
 	}
-	m.notePosition(b)
+	b.notePosition(cx)
 }
 
-func (m *Machine) notePosition(b *binding) {
+func (b *binding) notePosition(cx *context) {
 	if x := b.source; x.hasRing() && b.Position != route.Idle && b.Position > x.LastPosition {
 		x.LastPosition = b.Position
-		m.touch(x)
+		cx.touch(x)
 	}
 }
 
@@ -124,27 +125,27 @@ func (b *binding) disown() {
 
 // leaveRing takes a binding's destination out of the ring of a consistent hash exchange. RabbitMQ does
 // that at every unbind, even if the destination has another binding.
-func (m *Machine) leaveRing(v *vhost, b *binding) {
+func (b *binding) leaveRing(cx *context, v *vhost) {
 	if owner := b.source.owners[b.dest()]; owner != nil {
-		m.reposition(v, owner, route.Idle)
+		owner.reposition(cx, v, route.Idle)
 	}
 }
 
 // repairPosition gives a fragment's binding the position that it has in another fragment.
-func (m *Machine) repairPosition(v *vhost, b *binding, position uint64) {
+func (b *binding) repairPosition(cx *context, v *vhost, position uint64) {
 	if position != route.Idle {
-		m.leaveRing(v, b)
+		b.leaveRing(cx, v)
 	}
-	m.reposition(v, b, position)
+	b.reposition(cx, v, position)
 }
 
-func (m *Machine) reposition(v *vhost, b *binding, position uint64) {
-	m.steps += stepsObject + stepsByte*len(b.Arguments)
+func (b *binding) reposition(cx *context, v *vhost, position uint64) {
+	cx.steps += stepsObject + stepsByte*len(b.Arguments)
 	b.disown()
 	b.Position = position
-	m.notePosition(b)
-	v.indexPosition(b, tableOf(b.Arguments))
-	m.touch(b)
+	b.notePosition(cx)
+	v.indexPosition(b, message.TableOf(b.Arguments))
+	cx.touch(b)
 }
 
 // portablePosition returns the position with which a binding keeps its keys in a vhost whose queues
@@ -155,3 +156,7 @@ func (b *binding) portablePosition(v *vhost) uint64 {
 	}
 	return b.Position
 }
+
+// ExportedWithOldHashing reports whether the hashing exchanges in a definitions file use
+// entry.HashingByQueueID without saying so. level is the feature level that the file states.
+func ExportedWithOldHashing(level uint64) bool { return !feature.RabbitMQHashing.In(level) }

@@ -1,9 +1,14 @@
 package core
 
-import "reflect"
+import (
+	"reflect"
+
+	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/groupkey"
+)
 
 // DigestOfKey returns the digest by which a queue knows the key of a message group.
-func DigestOfKey(key []byte, ok bool) uint64 { return digestOfKey(key, ok) }
+func DigestOfKey(key []byte, ok bool) uint64 { return groupkey.Digest(key, ok) }
 
 // NewFrugal returns a Machine that frees at most two purged messages per entry, so that small
 // purges take many entries.
@@ -145,18 +150,18 @@ func TableBytes(m *Machine) map[string]int {
 	const rowOverhead, referenceBytes = 200, 24
 	references, _ := m.Live(0, 1<<40)
 	bytes := map[string]int{"messages": references * referenceBytes}
-	var c rowCoder
+	var c codec.Coder
 	m.each(func(o object) {
 		table := reflect.TypeOf(o).Elem().Name()
 		if s, ok := o.(*session); ok && !s.named() {
 			table = "anonymous session"
 		}
-		c = rowCoder{encoding: true, buf: c.buf[:0]}
+		c = codec.Coder{Encoding: true, Buf: c.Buf[:0]}
 		o.code(&c)
-		if table == "remarks" && len(c.buf) < 32 {
+		if table == "remarks" && len(c.Buf) < 32 {
 			table = "counts of returns"
 		}
-		bytes[table] += rowOverhead + len(c.buf)
+		bytes[table] += rowOverhead + len(c.Buf)
 	})
 	return bytes
 }
@@ -179,5 +184,5 @@ func FingerprintWithout(m *Machine, node uint64) uint64 {
 }
 
 func (m *Machine) KeepsOffsets(kind string) bool {
-	return m.keepsOffsets(nil, kind)
+	return new(vhost).keepsOffsets(&m.context, kind)
 }

@@ -6,8 +6,10 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/internal/system"
 )
 
 // The fingerprint is the wrapping sum of one hash per row, per ready message and per delivery in
@@ -61,38 +63,17 @@ func (m *View) rowHash(o object) uint64 {
 	if t.gone || t.local {
 		return 0
 	}
-	m.coder = rowCoder{buf: o.key(m.coder.buf[:0]), encoding: true, hashing: true}
+	m.coder = codec.Coder{Buf: o.key(m.coder.Buf[:0]), Encoding: true, Hashing: true}
 	if h, ok := o.(*channel); ok && len(h.Pending)+len(h.Settled) > 0 {
-		m.coder.gathered = m.digest(h)
+		m.coder.Digest = h.digest()
 	}
 	o.code(&m.coder)
-	t.weight = uint16(min(len(m.coder.buf)/rowBytes, math.MaxUint16))
-	return hashOfEncoded(m.coder.buf)
+	t.weight = uint16(min(len(m.coder.Buf)/rowBytes, math.MaxUint16))
+	return hashOfEncoded(m.coder.Buf)
 }
 
 // hashOfEncoded returns the hash of a row's key and value, which has no log locations.
 func hashOfEncoded(row []byte) uint64 { return mix(xxhash.Sum64(row), mixD) }
-
-// touch notes that an object changed in this entry.
-func (m *Machine) touch(o object) { m.touchInline(o, o.state()) }
-
-// touchInline notes that o changed in this entry, for code that runs per message. t is the state of
-// o. Unlike touch it makes no interface call, so the compiler inlines it with any profile, provided
-// that touchFirst stays a call.
-func (m *Machine) touchInline(o object, t *meta) {
-	if !t.touched {
-		m.touchFirst(o, t)
-	}
-}
-
-//go:noinline
-func (m *Machine) touchFirst(o object, t *meta) {
-	t.touched = true
-	m.touched = append(m.touched, o)
-	if !t.local {
-		m.steps += stepsRow + int(t.weight)
-	}
-}
 
 // changed includes an object in the next checkpoint.
 func (m *Machine) changed(o object) {
@@ -115,7 +96,7 @@ func (m *Machine) settleRows() {
 		switch x := o.(type) {
 		case *queue:
 			m.queuesChangedAt[x.changeSlot()] = m.index
-			if !x.plain || x.Used != 0 || x.timer.place != 0 || x.notes.Len() > 0 || x.Behind || x.scans != nil {
+			if !x.plain || x.Used != 0 || x.timer.Scheduled() || x.notes.Len() > 0 || x.Behind || x.scans != nil {
 				m.schedule(x)
 			}
 			if p := x.vhost.pulls; p != nil {
@@ -126,7 +107,7 @@ func (m *Machine) settleRows() {
 				m.noteArrivals(x)
 			}
 		case *channel:
-			if len(x.Runs) > 0 || x.timer.place != 0 {
+			if len(x.Runs) > 0 || x.timer.Scheduled() {
 				m.schedule(x)
 			}
 		case *delayed:
@@ -172,7 +153,7 @@ func (m *View) refHashes() uint64 {
 	sum := uint64(0)
 	for _, v := range m.vhosts {
 		for q := range v.queues.all() {
-			q.ready.each(func(r ready.Ref) { sum += readyHash(q, &r) })
+			q.ready.Each(func(r ready.Ref) { sum += readyHash(q, &r) })
 			q.notes.Each(func(x ready.Note) { sum += noteHash(q, &x) })
 		}
 		for _, x := range v.pendingPurges {
@@ -241,9 +222,7 @@ func (m *View) eachUnpacked(visit func(object)) {
 		s.transcript.each(visit)
 	})
 	m.traced.each(func(t *traced) { visit(t) })
-	m.access.each(visit)
-	m.vhostRegistry.each(visit)
-	visitAll(m.parameters, visit)
+	system.EachRow(&m.systemTables, func(row system.Row) { visit(m.systemRows[row]) })
 }
 
 func visitAll[T object](list []T, visit func(object)) {
@@ -251,3 +230,7 @@ func visitAll[T object](list []T, visit func(object)) {
 		visit(o)
 	}
 }
+
+// raiseBasis makes every later Preview depend on the current entry. It is for a rare change that can alter
+// an answer without touching the queue, exchange or binding that the command names.
+func (m *Machine) raiseBasis() { m.basisFloor = m.index }

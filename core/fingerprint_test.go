@@ -7,8 +7,11 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/internal/settings"
+	"github.com/understudy-mq/understudy/core/internal/system"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
@@ -96,7 +99,7 @@ func populated(t *testing.T) *Machine {
 	apply(0, 0, 0, &entry.LevelRaise{Level: 2})
 	seq++
 	apply(1, 1, seq, &entry.QueueDeclare{Ref: ref, Name: "s", Durable: true, Arguments: message.AppendTable(nil, message.Table{
-		{Key: argumentQueueType, Value: queueTypeStream}, {Key: argumentSegment, Value: int32(1)}})})
+		{Key: settings.ArgumentQueueType, Value: settings.TypeStream}, {Key: settings.ArgumentSegment, Value: int32(1)}})})
 	for range 2 {
 		seq++
 		apply(1, 1, seq, &entry.Publish{
@@ -144,11 +147,14 @@ func delayedRecord() []byte {
 
 // derived lists the fields outside rows that need not be in the fingerprint, each with its reason.
 var derived = map[string]string{
-	"View.config":     "by field",
-	"View.agenda":     "by field",
-	"Machine.current": "by field",
-	"Machine.scratch": "by field",
-	"Machine.View":    "by field",
+	"groupWide.config":  "by field",
+	"View.agenda":       "by field",
+	"Machine.current":   "by field",
+	"Machine.scratch":   "by field",
+	"View.groupWide":    "by field",
+	"current.context":   "by field",
+	"context.groupWide": "the view's",
+	"Machine.View":      "by field",
 
 	"session.transcript":         "the object itself is a row",
 	"transcript.session":         "by id",
@@ -158,7 +164,7 @@ var derived = map[string]string{
 	"transcript.open":            "of the entry at hand",
 	"transcript.unsealedEffects": "of the entry at hand",
 	"transcript.unsealedBytes":   "of the entry at hand",
-	"current.unsealed":           "of the entry at hand",
+	"context.unsealed":           "of the entry at hand",
 	"page.bodies":                "sum over the contents",
 	"pageRow.Contents.Loc":       "a location is local knowledge",
 
@@ -199,8 +205,6 @@ var derived = map[string]string{
 	"deferredRow.Parts.Loc":       "local knowledge",
 	"deferredRow.Loc":             "local knowledge",
 	"policy.ofVhost":              "matched from the rows",
-	"policy.users":                "compiled from the row",
-	"policy.arguments":            "parsed from the row",
 	"channel.byTag":               "index of the consumers",
 	"channel.resentTimes":         "index of Resent",
 	"channel.gathered":            "summary of Pending and Settled",
@@ -213,12 +217,12 @@ var derived = map[string]string{
 	"vhost.timers":                "each object says when it is due",
 	"vhost.delays":                "each object says when it is due",
 	"vhost.returns":               "each object says when it is due",
-	"current.ceded":               "of the command at hand",
+	"context.ceded":               "of the command at hand",
 	"agenda.behind":               "the vhosts that have deferred commands",
 	"agenda.busy":                 "the latest of the vhosts' Busy",
-	"View.work":                   "counters of this process",
-	"current.steps":               "of the command at hand",
-	"current.deliveries":          "of the command at hand",
+	"groupWide.work":              "counters of this process",
+	"context.steps":               "of the command at hand",
+	"context.deliveries":          "of the command at hand",
 	"current.payer":               "of the command at hand",
 	"current.wary":                "of the entry at hand",
 	"current.resumed":             "of the command at hand",
@@ -334,9 +338,7 @@ var derived = map[string]string{
 	"channel.timer":                "from all else: the channel says when it is due",
 	"vhost.policies":               "the objects themselves are rows",
 	"vhost.parameters":             "the objects themselves are rows",
-	"policy.pattern":               "from the row",
-	"policy.definition":            "from the row",
-	"policy.unsupported":           "from the row",
+	"policy.parsed":                "from the row",
 	"exchange.configured":          "says only that the router knows",
 	"vhost.streams":                "count over the queues",
 	"vhost.deadLettering":          "count over the queues",
@@ -358,7 +360,7 @@ var derived = map[string]string{
 	"vhost.drained":                "local knowledge about the store",
 	"agenda.timers":                "each object says when it is due",
 	"current.dueLeft":              "of the entry at hand",
-	"current.commands":             "of this process",
+	"context.commands":             "of this process",
 	"vhost.fresh":                  "of the command at hand",
 	"vhost.freshIn":                "of the command at hand",
 	"agenda.returns":               "each object says when it is due",
@@ -398,7 +400,7 @@ var derived = map[string]string{
 	"consumer.queue":               "by id",
 	"consumer.channel":             "by session and number",
 	"consumer.owing":               "false between commands",
-	"current.owing":                "empty between commands",
+	"context.owing":                "empty between commands",
 	"consumer.next":                "the ring, from turns",
 	"consumer.previous":            "the ring, from turns",
 	"session.vhost":                "by number",
@@ -413,7 +415,7 @@ var derived = map[string]string{
 	"local.localRow":               "local facts are no part of the fingerprint",
 	"View.link":                    "local facts",
 	"current.fence":                "of the entry at hand",
-	"current.relaxed":              "of the entry at hand",
+	"context.relaxed":              "of the entry at hand",
 	"current.replaying":            "of the entry at hand",
 	"current.muted":                "the same everywhere",
 	"current.nowhere":              "of the entry at hand",
@@ -421,7 +423,7 @@ var derived = map[string]string{
 	"config.group":                 "which machine this is",
 	"config.reads":                 "which version this is",
 	"config.bounds":                "the same everywhere",
-	"View.header":                  "a row",
+	"groupWide.header":             "a row",
 	"View.local":                   "local facts",
 	"View.nodes":                   "rows",
 	"View.vhosts":                  "rows",
@@ -433,29 +435,22 @@ var derived = map[string]string{
 	"current.opened":               "of the entry at hand",
 	"current.commandAt":            "of the entry at hand",
 	"View.lastUsed":                "cache of an index",
-	"scratch.queuePool":            "spare memory",
-	"scratch.tagPool":              "spare memory",
-	"View.live":                    "local knowledge",
-	"View.access":                  "rows",
-	"View.parameters":              "the objects themselves are rows",
-	"View.vhostRegistry":           "rows",
-	"vhostRegistry.list":           "the objects themselves are rows",
-	"vhostRegistry.byID":           "index of the list",
-	"vhostRegistry.byName":         "index of the list",
-	"vhostRegistry.inGroup":        "count over the list",
-	"vhostRegistry.tombstones":     "count over the list",
-	"registered.at":                "place in a list without order",
-	"View.fingerprint":             "itself",
-	"current.touched":              "empty between entries",
+	"context.queuePool":            "spare memory",
+	"context.tagPool":              "spare memory",
+	"groupWide.live":               "local knowledge",
+	"View.systemTables":            "rows",
+	"View.systemRows":              "rows",
+	"groupWide.fingerprint":        "itself",
+	"context.touched":              "empty between entries",
 	"Machine.dirty":                "local knowledge about the store",
 	"Machine.dirtyMessages":        "local knowledge about the store",
 	"View.coder":                   "scratch",
 	"View.index":                   "of the entry at hand",
 	"current.data":                 "of the entry at hand",
-	"current.fx":                   "of the entry at hand",
+	"context.fx":                   "of the entry at hand",
 	"current.batch":                "of the entry at hand",
-	"current.waiting":              "empty between commands",
-	"current.doomed":               "empty between commands",
+	"context.waiting":              "empty between commands",
+	"context.doomed":               "empty between commands",
 	"scratch.publish":              "scratch",
 	"scratch.settle":               "scratch",
 	"scratch.written":              "scratch",
@@ -524,6 +519,9 @@ func pointedAt(v reflect.Value) reflect.Value {
 
 // row returns an object's replicated fields.
 func row(o object) reflect.Value {
+	if r, ok := o.(*systemRow); ok {
+		return reflect.ValueOf(r.row).Elem()
+	}
 	v := reflect.ValueOf(o).Elem()
 	for i := range v.NumField() {
 		if strings.HasSuffix(v.Type().Field(i).Name, "Row") {
@@ -598,14 +596,10 @@ func TestEveryFieldIsReplicatedOrHasAReasonNotToBe(t *testing.T) {
 		transcript{},
 		page{},
 		publisher{},
-		accessVersion{},
-		vhostRegistry{},
-		registered{},
-		user{},
-		permission{},
-		topicPermission{},
 		Machine{},
 		View{},
+		groupWide{},
+		context{},
 		config{},
 		agenda{},
 		current{},
@@ -685,7 +679,13 @@ func TestEachFieldOfANoteCounts(t *testing.T) {
 }
 
 func TestEveryFieldOfARowSurvivesTheStore(t *testing.T) {
-	type coded interface{ code(*rowCoder) }
+	code := func(row reflect.Value, c *codec.Coder) {
+		if r, ok := row.Interface().(system.Row); ok {
+			r.Code(c)
+		} else {
+			row.Interface().(interface{ code(*codec.Coder) }).code(c)
+		}
+	}
 	populated(t).each(func(o object) {
 		r := row(o)
 		for _, f := range fieldsOf(r, r.Type().Name()) {
@@ -694,13 +694,13 @@ func TestEveryFieldOfARowSurvivesTheStore(t *testing.T) {
 			}
 		}
 		wrote := reflect.NewAt(r.Type(), r.Addr().UnsafePointer())
-		c := rowCoder{encoding: true}
-		wrote.Interface().(coded).code(&c)
+		c := codec.Coder{Encoding: true}
+		code(wrote, &c)
 		read := reflect.New(r.Type())
-		back := rowCoder{buf: c.buf}
-		read.Interface().(coded).code(&back)
-		if back.err != nil || len(back.buf) > 0 || !reflect.DeepEqual(read.Interface(), wrote.Interface()) {
-			t.Errorf("%s came back as %+v, want %+v (%v)", r.Type(), read, wrote, back.err)
+		back := codec.Coder{Buf: c.Buf}
+		code(read, &back)
+		if back.Err != nil || len(back.Buf) > 0 || !reflect.DeepEqual(read.Interface(), wrote.Interface()) {
+			t.Errorf("%s came back as %+v, want %+v (%v)", r.Type(), read, wrote, back.Err)
 		}
 	})
 }
@@ -711,7 +711,7 @@ func TestDamagedRowsAreRefused(t *testing.T) {
 	m.Checkpoint(func(k, v []byte) { rows[string(k)] = append([]byte(nil), v...) }, func([]byte) {})
 	for k, v := range rows {
 		for kept := range len(v) {
-			if err := New(1).Load([]byte(k), v[:kept]); err == nil && table(k[0]) > tableVhost {
+			if err := New(1).Load([]byte(k), v[:kept]); err == nil && codec.Table(k[0]) > tableVhost {
 				t.Errorf("row %x was taken without its last %d bytes", k, len(v)-kept)
 			}
 		}

@@ -6,6 +6,9 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/settings"
+	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -28,10 +31,10 @@ type fragmentRow struct {
 	Topology  entry.Topology
 }
 
-func (f *fragmentRow) code(c *rowCoder) {
-	c.str((*string)(&f.Fragments))
-	c.u64(&f.Topology.Version)
-	c.u64(&f.Topology.Step)
+func (f *fragmentRow) code(c *codec.Coder) {
+	c.Text((*string)(&f.Fragments))
+	c.U64(&f.Topology.Version)
+	c.U64(&f.Topology.Step)
 }
 
 // milestones are the topology versions at which a queue of a fragmented vhost was created and last
@@ -70,7 +73,7 @@ func (q *queue) shareInfo() *QueueShare {
 	if !q.vhost.fragmented() {
 		return nil
 	}
-	return &QueueShare{q.vhost.Fragments.Groups()[q.vhost.fragment], q.set.maxLength, q.set.maxBytes}
+	return &QueueShare{q.vhost.Fragments.Groups()[q.vhost.fragment], q.set.MaxLength, q.set.MaxBytes}
 }
 
 // FragmentRefusal returns why a fragmented vhost refuses a command with CodeNotImplemented, or "".
@@ -85,7 +88,7 @@ func FragmentRefusalAt(level uint64, vhost string, cmd entry.Command) string {
 	if x, ok := cmd.(*entry.QueueDeclare); ok && AsksForMessageGroups(x) && feature.MessageGroups.In(level) {
 		return refusalInFragments(vhost, messageGroupsApart, notInOrder)
 	}
-	if !checksDeduplication(level) {
+	if !settings.ChecksDeduplication(level) {
 		return FragmentRefusal(vhost, cmd)
 	}
 	unsupported, reason := unfragmentableIfNew(cmd)
@@ -93,8 +96,8 @@ func FragmentRefusalAt(level uint64, vhost string, cmd entry.Command) string {
 }
 
 func unfragmentableIfNew(cmd entry.Command) (unsupported, reason string) {
-	if x, ok := cmd.(*entry.QueueDeclare); ok && !x.Passive && asksForDeduplication(tableOf(x.Arguments)) {
-		return argumentDeduplication, keysApart
+	if x, ok := cmd.(*entry.QueueDeclare); ok && !x.Passive && settings.AsksForDeduplication(message.TableOf(x.Arguments)) {
+		return settings.ArgumentDeduplication, keysApart
 	}
 	return unfragmentable(cmd)
 }
@@ -105,7 +108,7 @@ func (v *vhost) fragmentRefusal(cmd entry.Command) string {
 		return FragmentRefusalAt(v.header.Level, v.Name, cmd)
 	}
 	unsupported, reason := unfragmentable(cmd)
-	if unsupported == argumentDeduplication && !v.has(feature.Deduplication) {
+	if unsupported == settings.ArgumentDeduplication && !v.has(feature.Deduplication) {
 		return ""
 	}
 	return refusalInFragments(v.Name, unsupported, reason)
@@ -145,7 +148,7 @@ func unfragmentable(cmd entry.Command) (unsupported, reason string) {
 		return "browsing a queue", notInOrder
 	case *entry.ExchangeDeclare:
 		if !x.Passive && !reserved(x.Name) && declaresDeduplication(x) {
-			return argumentDeduplication, keysApart
+			return settings.ArgumentDeduplication, keysApart
 		}
 		return unfragmentableExchange(x.Name)
 	case *entry.QueueBind:
@@ -153,11 +156,11 @@ func unfragmentable(cmd entry.Command) (unsupported, reason string) {
 	case *entry.ExchangeBind:
 		return unfragmentableExchange(x.Source)
 	case *entry.PolicySet:
-		if _, expires := tableOf(x.Definition).Get("expires"); expires {
+		if _, expires := message.TableOf(x.Definition).Get("expires"); expires {
 			return "the policy key expires", oneFragment
 		}
-		if asksForDeduplication(tableOf(x.Definition)) {
-			return argumentDeduplication, keysApart
+		if settings.AsksForDeduplication(message.TableOf(x.Definition)) {
+			return settings.ArgumentDeduplication, keysApart
 		}
 	}
 	return "", ""
@@ -171,7 +174,7 @@ func unfragmentableExchange(name string) (unsupported, reason string) {
 }
 
 func unfragmentableQueue(x *entry.QueueDeclare) (unsupported, reason string) {
-	arguments := tableOf(x.Arguments)
+	arguments := message.TableOf(x.Arguments)
 	_, expires := arguments.Get("x-expires")
 	single, _ := arguments.Get("x-single-active-consumer")
 	switch {
@@ -188,7 +191,7 @@ func unfragmentableQueue(x *entry.QueueDeclare) (unsupported, reason string) {
 		return "x-expires", oneFragment
 	case single == true:
 		return "single active consumer", oneFragment
-	case typeOf(arguments) == stream:
+	case settings.TypeOf(arguments) == settings.Stream:
 		return "streams", notInOrder
 	}
 	return "", ""
@@ -213,31 +216,9 @@ func (m *View) FragmentUse(vhost, clientID string) FragmentUse {
 	}
 	use := v.clients[clientID]
 	return FragmentUse{
-		Sessions:       m.limitedSessions(v),
+		Sessions:       v.limitedSessions(),
 		MaxConnections: v.MaxConnections,
 		Connections:    use.connections,
 		Sole:           use.sole != nil,
 	}
-}
-
-// Add adds the numbers of the same queue in another fragment.
-func (q *QueueInfo) Add(x *QueueInfo) {
-	q.Ready += x.Ready
-	q.Unacknowledged += x.Unacknowledged
-	q.ReadyBytes += x.ReadyBytes
-	q.UnacknowledgedBytes += x.UnacknowledgedBytes
-	q.Waiting += x.Waiting
-	q.HeldBack += x.HeldBack
-	q.MemoryBytes += x.MemoryBytes
-	q.Consumers += x.Consumers
-	q.LetterNext = q.LetterNext || x.LetterNext
-	a, b := &q.Counters, &x.Counters
-	a.Published += b.Published
-	a.Delivered += b.Delivered
-	a.DeliveredNoAck += b.DeliveredNoAck
-	a.Redelivered += b.Redelivered
-	a.Got += b.Got
-	a.GotNoAck += b.GotNoAck
-	a.GotEmpty += b.GotEmpty
-	a.Acknowledged += b.Acknowledged
 }

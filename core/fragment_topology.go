@@ -125,15 +125,15 @@ func (m *Machine) applyTopologyProbe(x *entry.TopologyProbe) {
 	}
 	v := h.session.vhost
 	cmd, _, err := entry.Next(x.Command)
-	m.answerTopology(Effect{Tag: v.Topology.Version, Active: err == nil && v.Topology.Step == 0 && m.satisfied(h, cmd)}, x.Request)
+	m.answerTopology(Effect{Tag: v.Topology.Version, Active: err == nil && v.Topology.Step == 0 && h.satisfied(&m.context, cmd)}, x.Request)
 }
 
 // satisfied reports whether a declare or bind would change nothing, because an equivalent object
 // exists.
-func (m *Machine) satisfied(h *channel, cmd entry.Command) bool {
+func (h *channel) satisfied(cx *context, cmd entry.Command) bool {
 	v, code := h.session.vhost, CodeNotFound
 	bound := func(x *entry.Binding, toQueue bool) bool {
-		b, _, code, _ := m.prepareBinding(h, x, toQueue)
+		b, _, code, _ := h.prepareBinding(x, toQueue)
 		return code == CodeOK && v.binding[b.identity] != nil
 	}
 	switch x := cmd.(type) {
@@ -143,7 +143,7 @@ func (m *Machine) satisfied(h *channel, cmd entry.Command) bool {
 		return bound(&x.Binding, false)
 	case *entry.ExchangeDeclare:
 		if old := v.exchange[x.Name]; old != nil {
-			m.steps += len(old.Arguments)
+			cx.steps += len(old.Arguments)
 			code, _ = v.checkExchangeDeclare(x, old)
 		}
 	case *entry.QueueDeclare:
@@ -151,7 +151,7 @@ func (m *Machine) satisfied(h *channel, cmd entry.Command) bool {
 		if q == nil || x.Passive {
 			return q != nil
 		}
-		m.steps += len(q.Arguments)
+		cx.steps += len(q.Arguments)
 		v.giveType(x)
 		if code, _ = q.checkDeclare(x, h.session); code == CodeOK {
 			h.session.counters().QueuesDeclared++
@@ -171,8 +171,8 @@ func (m *Machine) applyTopologyReply(x *entry.TopologyReply) {
 // nextChange returns the command that copies a new change of topology to the other fragments, with
 // the next version. Versions are based on the clock, so that a promoted standby does not reuse one
 // that it has lost.
-func (m *Machine) nextChange(v *vhost, cmd entry.Command) *entry.TopologyCopy {
-	version := max(uint64(m.micros()), v.Topology.Version+1)
+func (v *vhost) nextChange(cx *context, cmd entry.Command) *entry.TopologyCopy {
+	version := max(uint64(cx.micros()), v.Topology.Version+1)
 	return &entry.TopologyCopy{
 		VhostID: v.ID,
 		From:    v.Topology,
@@ -184,10 +184,10 @@ func (m *Machine) nextChange(v *vhost, cmd entry.Command) *entry.TopologyCopy {
 }
 
 // advance records that a fragment has applied a change of topology.
-func (m *Machine) advance(v *vhost, x *entry.TopologyCopy) {
+func (v *vhost) advance(cx *context, x *entry.TopologyCopy) {
 	v.Topology = x.To
 	v.journal.add(x)
-	m.touch(v)
+	cx.touch(v)
 }
 
 // decides reports whether a vhost accepts new changes of its topology itself, instead of copying
@@ -205,7 +205,7 @@ func (m *Machine) acceptsSetting(v *vhost, cmd entry.Command) bool {
 // recordSetting gives a version to a change of a policy or limit that fragment 0 has accepted.
 func (m *Machine) recordSetting(v *vhost, cmd entry.Command) {
 	if v.fragmented() && !m.standIn.copying {
-		m.advance(v, m.nextChange(v, cmd))
+		v.advance(&m.context, v.nextChange(&m.context, cmd))
 	}
 }
 
@@ -248,16 +248,16 @@ func (m *Machine) decide(v *vhost, cmd entry.Command, barred ReportSet) Effect {
 	if text := v.fragmentRefusal(cmd); text != "" {
 		return Effect{Code: CodeNotImplemented, Text: text}
 	}
-	if m.satisfied(h, cmd) {
+	if h.satisfied(&m.context, cmd) {
 		return Effect{Tag: v.Topology.Version}
 	}
-	change := m.nextChange(v, cmd)
+	change := v.nextChange(&m.context, cmd)
 	if barred != 0 {
 		change.Command = entry.Append(change.Command, &entry.Bar{Reports: uint8(barred)})
 	}
 	result := m.change(v, cmd, change)
 	if result.Code == CodeOK {
-		m.advance(v, change)
+		v.advance(&m.context, change)
 	}
 	return Effect{Code: result.Code, Text: result.Text, Count: result.Count, Tag: v.Topology.Version}
 }
@@ -300,7 +300,7 @@ func (m *Machine) applyTopologyCopy(x *entry.TopologyCopy) {
 	if len(x.Command) > 0 && !m.copyChange(v, x) {
 		x.To.Step = max(x.To.Step, 1) // a Step above 0 marks this fragment as different, so that it is repaired
 	}
-	m.advance(v, x)
+	v.advance(&m.context, x)
 }
 
 // copyChange applies a change of topology that was copied from another fragment, and reports

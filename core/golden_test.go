@@ -8,8 +8,11 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/annotation"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/internal/system"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/testing/golden"
 )
@@ -75,29 +78,29 @@ func TestTasksLookAsTheirFormatSays(t *testing.T) {
 		taskFindLate, taskSettle, taskDeleteQueue, taskPurgeQueue, taskDeleteExchange, passNodeRestarted, passNodeDown,
 		passFenceCancelled, passDisown, passVhostDeleted, passShortenTimeout, passPromote, passRestartExpiry, passSpare,
 		passDoubt, passWake, passVhostMoves, taskFanOut} {
-		c := rowCoder{encoding: true}
+		c := codec.Coder{Encoding: true}
 		(&task{Ending: lost, Kind: kind, Subject: 300, Channel: 301, Cursor: 302, Begun: true}).code(&c, false)
-		fmt.Fprintf(&now, "task %x\n", c.buf)
+		fmt.Fprintf(&now, "task %x\n", c.Buf)
 	}
-	c := rowCoder{encoding: true}
+	c := codec.Coder{Encoding: true}
 	f := fanOut{Record: []byte("record"), tracing: tracing{"trace", 303}, Routes: []byte{0, 0, 1, 48}}
 	(&deferredRow{Command: f.encode(), task: task{Kind: taskFanOut}, Parts: []message.Part{{Loc: 305, Size: 306}}}).code(&c)
-	fmt.Fprintf(&now, "fan-out %x\n", c.buf)
+	fmt.Fprintf(&now, "fan-out %x\n", c.Buf)
 	golden.Check(t, "testdata/tasks.golden", now.String())
 }
 
 func TestDeliveryCountsLookAsTheirFormatSays(t *testing.T) {
-	letter, requeued := rowCoder{encoding: true}, rowCoder{encoding: true}
-	(&annotationData{Moved: true, Spread: 300, EarlierFailures: 301}).code(&letter)
+	letter, requeued := codec.Coder{Encoding: true}, codec.Coder{Encoding: true}
+	(&annotation.Data{Moved: true, Spread: 300, EarlierFailures: 301}).Code(&letter)
 	(&remarksRow{Releases: []releases{{300, 301}}}).code(&requeued)
-	golden.Check(t, "testdata/counts.golden", fmt.Sprintf("annotations %x\nremarks %x\n", letter.buf, requeued.buf))
+	golden.Check(t, "testdata/counts.golden", fmt.Sprintf("annotations %x\nremarks %x\n", letter.Buf, requeued.Buf))
 }
 
 func TestRepairsLookAsTheirFormatSays(t *testing.T) {
-	death, tallied := rowCoder{encoding: true}, rowCoder{encoding: true}
-	(&Death{Redriven: true}).code(&death)
+	death, tallied := codec.Coder{Encoding: true}, codec.Coder{Encoding: true}
+	(&Death{Redriven: true}).Code(&death)
 	(&vhostRow{Tallies: []sessionTally{{300, 301, 302, true}}}).code(&tallied)
-	golden.Check(t, "testdata/repairs.golden", fmt.Sprintf("death %x\nvhost %x\n", death.buf, tallied.buf))
+	golden.Check(t, "testdata/repairs.golden", fmt.Sprintf("death %x\nvhost %x\n", death.Buf, tallied.Buf))
 }
 
 func TestBatchesOfAnnotationsLookAsTheirFormatSays(t *testing.T) {
@@ -106,7 +109,7 @@ func TestBatchesOfAnnotationsLookAsTheirFormatSays(t *testing.T) {
 	m.bounds.unpacked = 0
 	v := newVhost(vhostRow{Vhost: 300})
 	for i, key := range []string{"key.a", "key.b"} {
-		annotationTable{}.lay(m, v, uint64(301+2*i), 1, sideData{annotations: &annotationData{Key: key, Priority: 7}})
+		annotationTable{}.lay(m, v, uint64(301+2*i), 1, sideData{annotations: &annotation.Data{Key: key, Priority: 7}})
 	}
 	m.settleRows()
 	var now strings.Builder
@@ -115,19 +118,19 @@ func TestBatchesOfAnnotationsLookAsTheirFormatSays(t *testing.T) {
 }
 
 func TestPendingKeysLookAsTheirFormatSays(t *testing.T) {
-	c := rowCoder{encoding: true}
-	(&pending{Key: &pendingKey{keyRow{"digest", 300, []uint64{301}, true}, 302, "x", annotationData{Key: "k"}}}).code(&c)
-	traced := rowCoder{encoding: true}
+	c := codec.Coder{Encoding: true}
+	(&pending{Key: &pendingKey{keyRow{"digest", 300, []uint64{301}, true}, 302, "x", annotation.Data{Key: "k"}}}).code(&c)
+	traced := codec.Coder{Encoding: true}
 	(&pending{Trace: &pendingTrace{"context", []byte("head")}}).code(&traced)
-	golden.Check(t, "testdata/keys.golden", fmt.Sprintf("pending %x\ntraced %x\n", c.buf, traced.buf))
+	golden.Check(t, "testdata/keys.golden", fmt.Sprintf("pending %x\ntraced %x\n", c.Buf, traced.Buf))
 }
 
 func TestAttemptsLookAsTheirFormatSays(t *testing.T) {
 	begun := []entry.Attempt{{Tag: 300, QoS: 2, Retain: true, Identifiers: []uint32{301}}}
-	row, state := rowCoder{encoding: true}, rowCoder{encoding: true}
+	row, state := codec.Coder{Encoding: true}, codec.Coder{Encoding: true}
 	(&handshakesRow{attemptsRow: attemptsRow{Begun: begun, Epoch: 302, Unsent: []uint64{303}, UnsentFrom: 304}}).code(&row)
 	(&SubscriberState{NextTag: 302, Begun: begun, Unsent: []uint64{303}, ReportPending: true}).code(&state)
-	golden.Check(t, "testdata/attempts.golden", fmt.Sprintf("handshakes %x\nsubscriber state %x\n", row.buf, state.buf))
+	golden.Check(t, "testdata/attempts.golden", fmt.Sprintf("handshakes %x\nsubscriber state %x\n", row.Buf, state.Buf))
 }
 
 func TestLeasesLookAsTheirFormatSays(t *testing.T) {
@@ -135,21 +138,21 @@ func TestLeasesLookAsTheirFormatSays(t *testing.T) {
 	x := new(transcript)
 	for i, field := range fieldsOf(row(x), "") {
 		sample(field.value, i, true)
-		c := rowCoder{encoding: true}
+		c := codec.Coder{Encoding: true}
 		x.codeLease(&c)
 		if x.Leased {
-			fmt.Fprintf(&now, "lease up to %s %x\n", field.name, c.buf)
+			fmt.Fprintf(&now, "lease up to %s %x\n", field.name, c.Buf)
 		}
 	}
-	c := rowCoder{encoding: true}
+	c := codec.Coder{Encoding: true}
 	(&channelRow{Void: []voidTags{{300, 301, true}}}).codeTail(&c)
-	closed := rowCoder{encoding: true}
+	closed := codec.Coder{Encoding: true}
 	(&channelRow{exactChannel: exactChannel{Closed: true}}).codeTail(&closed)
-	kept := rowCoder{encoding: true}
+	kept := codec.Coder{Encoding: true}
 	(&channelRow{exactChannel: exactChannel{KeptParts: 300}}).codeTail(&kept)
-	spoilt := rowCoder{encoding: true}
+	spoilt := codec.Coder{Encoding: true}
 	(&channelRow{exactChannel: exactChannel{Spoilt: true}}).codeTail(&spoilt)
-	fmt.Fprintf(&now, "void tags %x\nclosed %x\nkept pieces %x\nspoilt %x\n", c.buf, closed.buf, kept.buf, spoilt.buf)
+	fmt.Fprintf(&now, "void tags %x\nclosed %x\nkept pieces %x\nspoilt %x\n", c.Buf, closed.Buf, kept.Buf, spoilt.Buf)
 	golden.Check(t, "testdata/leases.golden", now.String())
 }
 
@@ -162,9 +165,9 @@ func TestDelaysOfTheBrokerLookAsTheirFormatSays(t *testing.T) {
 		&queueRow{queueDelays: queueDelays{300, 301, &queueSlack{302, 303, 304, 305, 306, 307, 0, restoredBacklog{}}}},
 		&windowRow{Extension: 300, Excused: 301},
 	} {
-		c := rowCoder{encoding: true}
+		c := codec.Coder{Encoding: true}
 		row.code(&c)
-		fmt.Fprintf(&now, "%T %x\n", row, c.buf)
+		fmt.Fprintf(&now, "%T %x\n", row, c.Buf)
 	}
 	golden.Check(t, "testdata/timers.golden", now.String())
 }
@@ -180,7 +183,7 @@ func TestRowsLookAsTheirFormatSays(t *testing.T) {
 			return
 		}
 		seen[table] = true
-		o = reflect.New(reflect.TypeOf(o).Elem()).Interface().(object)
+		o = blank(o)
 		fields := slices.DeleteFunc(fieldsOf(row(o), ""), func(x rowField) bool {
 			if strings.HasSuffix(x.name, ".EarlierFailures") || strings.HasPrefix(x.name, ".Releases.") ||
 				strings.HasSuffix(x.name, ".Redriven") {
@@ -229,9 +232,9 @@ func TestRowsLookAsTheirFormatSays(t *testing.T) {
 		}
 		slices.SortStableFunc(fields, func(a, b rowField) int { return slices.Index(tails, a.name) - slices.Index(tails, b.name) })
 		print := func() {
-			c := rowCoder{encoding: true}
+			c := codec.Coder{Encoding: true}
 			o.code(&c)
-			fmt.Fprintf(&now, "table %d key %x row %x\n", table, o.key(nil), c.buf)
+			fmt.Fprintf(&now, "table %d key %x row %x\n", table, o.key(nil), c.Buf)
 		}
 		for _, odd := range []bool{true, false} {
 			for i, x := range fields {
@@ -250,25 +253,33 @@ func TestRowsLookAsTheirFormatSays(t *testing.T) {
 			}
 		}
 	})
-	chunk := func(t table, code func(*rowCoder)) {
-		c := rowCoder{encoding: true}
-		owner := chunkOwner{300, 301, 302}
+	chunk := func(t codec.Table, code func(*codec.Coder)) {
+		c := codec.Coder{Encoding: true}
+		owner := codec.ChunkOwner{300, 301, 302}
 		n := uint64(1)
-		owner.code(&c, &n)
+		owner.Code(&c, &n)
 		code(&c)
-		fmt.Fprintf(&now, "table %d key %x row %x\n", t, owner.key(nil, t), c.buf)
+		fmt.Fprintf(&now, "table %d key %x row %x\n", t, owner.Key(nil, t), c.Buf)
 	}
 	ref := ready.Ref{Number: 303, Loc: 304, Size: 305, Flags: 306}
-	chunk(tableReady, func(c *rowCoder) { c.ref(&ref) })
-	chunk(tableFlight, func(c *rowCoder) { c.flight(&ledger.Record{Ref: ref, Queue: 307, Consumer: 308}) })
-	chunk(tableNotes, func(c *rowCoder) { c.note(&ready.Note{Number: 303, Expires: 304, Body: 305}) })
-	chunk(tableNotes, func(c *rowCoder) {
+	chunk(tableReady, func(c *codec.Coder) { c.Ref(&ref) })
+	chunk(tableFlight, func(c *codec.Coder) { c.Flight(&ledger.Record{Ref: ref, Queue: 307, Consumer: 308}) })
+	chunk(tableNotes, func(c *codec.Coder) { c.Note(&ready.Note{Number: 303, Expires: 304, Body: 305}) })
+	chunk(tableNotes, func(c *codec.Coder) {
 		notes := []ready.Note{{Number: 303, Membership: ready.Membership{Group: 304, Turn: 305}}}
-		c.note(&notes[0])
-		c.memberships(notes)
+		c.Note(&notes[0])
+		c.Memberships(notes)
 	})
 	fmt.Fprintf(&now, "fingerprint of nothing %x\n", EmptyFingerprint())
 	golden.Check(t, "testdata/rows.golden", now.String())
+}
+
+// blank returns an empty object of the same table as o.
+func blank(o object) object {
+	if r, ok := o.(*systemRow); ok {
+		return &systemRow{row: reflect.New(reflect.TypeOf(r.row).Elem()).Interface().(system.Row)}
+	}
+	return reflect.New(reflect.TypeOf(o).Elem()).Interface().(object)
 }
 
 // sample sets a field to a value derived from its index i.

@@ -3,6 +3,7 @@ package core
 import (
 	"fmt"
 
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/grouping"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
@@ -26,9 +27,9 @@ type groupsRow struct {
 	GroupsAtLoss uint64
 }
 
-func (x *groupsRow) code(c *rowCoder) {
-	c.u64(&x.GroupTurns)
-	c.u64(&x.GroupsAtLoss)
+func (x *groupsRow) code(c *codec.Coder) {
+	c.U64(&x.GroupTurns)
+	c.U64(&x.GroupsAtLoss)
 }
 
 // grouped reports whether the queue has message groups.
@@ -48,37 +49,37 @@ func holderOf(h *channel, consumer uint32) grouping.Holder {
 }
 
 // storeTurn concludes a change of a group, and stores the group's new turn, if any.
-func (m *Machine) storeTurn(q *queue, x grouping.Turn) {
-	m.steps += stepsGroup
+func (q *queue) storeTurn(cx *context, x grouping.Turn) {
+	cx.steps += stepsGroup
 	if x.Former != 0 {
-		m.noteTurn(q, x.Former, 0)
+		q.noteTurn(cx, x.Former, 0)
 	}
 	if x.Message != 0 {
-		m.noteTurn(q, x.Message, x.Turn)
+		q.noteTurn(cx, x.Message, x.Turn)
 	}
 }
 
-func (m *Machine) noteTurn(q *queue, number, turn uint64) {
+func (q *queue) noteTurn(cx *context, number, turn uint64) {
 	note := q.notes.SetTurn(number, turn)
-	m.fingerprint -= noteHash(q, &note)
+	cx.fingerprint -= noteHash(q, &note)
 	note.Turn = turn
-	m.fingerprint += noteHash(q, &note)
-	m.touchInline(q, &q.meta)
+	cx.fingerprint += noteHash(q, &note)
+	cx.touchInline(q, &q.meta)
 }
 
 // enterGroup records that a message is ready. A requeued one waits until its consumer has given back the
 // group's later messages, because new deliveries would overtake those.
-func (m *Machine) enterGroup(q *queue, r *ready.Ref) {
-	m.storeTurn(q, q.groups.Add(q.groupOf(r.Number), r.Number))
+func (q *queue) enterGroup(cx *context, r *ready.Ref) {
+	q.storeTurn(cx, q.groups.Add(q.groupOf(r.Number), r.Number))
 	if r.Flags&flagRedelivered != 0 {
-		m.drainGroup(q, r.Number)
+		q.drainGroup(cx, r.Number)
 	}
 }
 
 // leaveGroup records that a message is no longer ready, and flags it if a lost entry may have
 // delivered it.
-func (m *Machine) leaveGroup(q *queue, r *ready.Ref) {
-	m.storeTurn(q, q.groups.Remove(q.groupOf(r.Number), r.Number))
+func (q *queue) leaveGroup(cx *context, r *ready.Ref) {
+	q.storeTurn(cx, q.groups.Remove(q.groupOf(r.Number), r.Number))
 	if q.predatesLoss(r) {
 		r.Flags |= flagRedelivered
 	}
@@ -90,17 +91,17 @@ func (q *queue) predatesLoss(r *ready.Ref) bool {
 }
 
 // holdGroup records an unsettled delivery that was imported with its vhost, or has a new consumer.
-func (m *Machine) holdGroup(q *queue, h *channel, r *ledger.Record) {
-	m.storeTurn(q, q.groups.Deliver(q.groupOf(r.Number), holderOf(h, r.Consumer), m.header.Stamp))
+func (q *queue) holdGroup(cx *context, h *channel, r *ledger.Record) {
+	q.storeTurn(cx, q.groups.Deliver(q.groupOf(r.Number), holderOf(h, r.Consumer), cx.header.Stamp))
 	if q.followsRequeue(&r.Ref) {
-		m.drainGroup(q, r.Number)
+		q.drainGroup(cx, r.Number)
 	}
 }
 
 // releaseGroup records the end of a delivery that awaited its settlement.
-func (m *Machine) releaseGroup(q *queue, r *ready.Ref) {
-	m.storeTurn(q, q.groups.Settle(q.groupOf(r.Number), m.header.Stamp))
-	m.wait(q)
+func (q *queue) releaseGroup(cx *context, r *ready.Ref) {
+	q.storeTurn(cx, q.groups.Settle(q.groupOf(r.Number), cx.header.Stamp))
+	q.wait(cx)
 }
 
 // groupedQueue returns the queue with message groups in which a message waits for a retry, or nil. A
@@ -113,39 +114,39 @@ func (x *delayed) groupedQueue() *queue {
 }
 
 // delayGroup holds back the group of a message that begins to wait for a retry.
-func (m *Machine) delayGroup(x *delayed) {
+func (x *delayed) delayGroup(cx *context) {
 	if q := x.groupedQueue(); q != nil {
-		m.steps += stepsGroup
-		q.groups.Delay(q.groupOf(x.Number), m.header.Stamp)
+		cx.steps += stepsGroup
+		q.groups.Delay(q.groupOf(x.Number), cx.header.Stamp)
 	}
 }
 
 // resumeGroup lets the group of a message continue when the message no longer waits for a retry.
-func (m *Machine) resumeGroup(x *delayed) {
+func (x *delayed) resumeGroup(cx *context) {
 	if q := x.groupedQueue(); q != nil {
-		m.storeTurn(q, q.groups.EndDelay(q.groupOf(x.Number), m.header.Stamp))
-		m.wait(q)
+		q.storeTurn(cx, q.groups.EndDelay(q.groupOf(x.Number), cx.header.Stamp))
+		q.wait(cx)
 	}
 }
 
 // dissolveGroups makes an ordinary queue of one whose notes are about to be deleted in slices.
-func (m *Machine) dissolveGroups(q *queue) {
+func (q *queue) dissolveGroups(cx *context) {
 	if !q.grouped() {
 		return
 	}
 	q.groupsRow = groupsRow{}
 	q.groups = nil
 	q.vhost.configure(q)
-	m.touch(q)
+	cx.touch(q)
 }
 
 // inWholeGroups narrows the deliveries that a consumer may adopt to the groups of which all match. The
 // other groups would have two holders.
-func (m *Machine) inWholeGroups(c *consumer, match func(*ledger.Record) bool) func(*ledger.Record) bool {
+func (c *consumer) inWholeGroups(cx *context, match func(*ledger.Record) bool) func(*ledger.Record) bool {
 	q := c.queue
 	adopted := map[uint64]int{}
 	c.channel.flight.Each(func(_ uint64, r *ledger.Record) {
-		m.steps += stepsVisit
+		cx.steps += stepsVisit
 		if match(r) {
 			adopted[q.groupOf(r.Number)]++
 		}
@@ -186,7 +187,7 @@ func (v *vhost) loadGroups() error {
 // loadReadyGroups adds a loaded queue's ready messages to its groups, and reports whether all have a note.
 func (q *queue) loadReadyGroups() (complete bool) {
 	complete = true
-	q.ready.each(func(r ready.Ref) {
+	q.ready.Each(func(r ready.Ref) {
 		note, found := q.notes.Get(r.Number)
 		complete = complete && found
 		q.groups.Load(note.Group, r.Number, note.Turn)

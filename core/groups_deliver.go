@@ -1,6 +1,7 @@
 package core
 
 import (
+	"github.com/understudy-mq/understudy/core/internal/annotation"
 	"github.com/understudy-mq/understudy/core/internal/grouping"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
@@ -10,15 +11,15 @@ func (m *Machine) feedGroups(q *queue) {
 	for c := q.nextReceiver(); c != nil; c = q.nextReceiver() {
 		to := holderOf(c.channel, c.Number)
 		if m.commandSpent() || (c.hasRoom() && !m.expireNext(q, to)) {
-			m.leaveBehind(q)
+			q.leaveBehind(&m.context)
 			return
 		}
 		key, number, some := q.groups.Next(to)
 		if !some && c.hasRoom() {
 			continue // its messages have expired, so the consumer keeps its turn
 		}
-		if some && m.shouldHandOver(c, key) {
-			m.drainGroup(q, number)
+		if some && c.shouldHandOver(&m.context, key) {
+			q.drainGroup(&m.context, number)
 			continue
 		}
 		q.leave(c)
@@ -26,7 +27,7 @@ func (m *Machine) feedGroups(q *queue) {
 		if !c.hasRoom() {
 			continue
 		}
-		m.deliver(q, c, m.takeNext(q, to, c.NoAck))
+		m.deliver(q, c, q.takeNext(&m.context, to, c.NoAck))
 		if c.hasRoom() {
 			m.steps += q.join(c)
 		}
@@ -53,7 +54,7 @@ func (q *queue) readyFor(c *consumer) int {
 			return 0
 		}
 	}
-	return q.ready.len()
+	return q.ready.Len()
 }
 
 // expireNext removes expired messages until a holder's next one, if any, is live. Each ends its group's
@@ -62,38 +63,38 @@ func (q *queue) readyFor(c *consumer) int {
 func (m *Machine) expireNext(q *queue, to grouping.Holder) bool {
 	for {
 		key, number, some := q.groups.Next(to)
-		if !some || !m.isExpired(q, &ready.Ref{Number: number, Flags: flagNoted}, true) {
+		if !some || !q.isExpired(&m.context, &ready.Ref{Number: number, Flags: flagNoted}, true) {
 			return true
 		}
 		if !m.mayExpire(q) {
 			return false
 		}
 		m.dueLeft--
-		m.storeTurn(q, q.groups.Pass(key))
-		r := m.takeNumbered(q, number)
-		m.deadLetter(q, &r, reasonExpired)
+		q.storeTurn(&m.context, q.groups.Pass(key))
+		r := q.takeNumbered(&m.context, number)
+		m.deadLetter(q, &r, annotation.Expired)
 	}
 }
 
 // takeNext takes a holder's next message, which must exist. A no-ack delivery holds no group, because
 // it counts as settled.
-func (m *Machine) takeNext(q *queue, to grouping.Holder, noAck bool) ready.Ref {
+func (q *queue) takeNext(cx *context, to grouping.Holder, noAck bool) ready.Ref {
 	key, number, _ := q.groups.Next(to)
 	if noAck {
-		m.storeTurn(q, q.groups.Pass(key))
+		q.storeTurn(cx, q.groups.Pass(key))
 	} else {
-		m.storeTurn(q, q.groups.Deliver(key, to, m.header.Stamp))
+		q.storeTurn(cx, q.groups.Deliver(key, to, cx.header.Stamp))
 	}
-	r := m.takeNumbered(q, number)
+	r := q.takeNumbered(cx, number)
 	if q.keepsFailing(&r) {
-		m.drainGroup(q, number)
+		q.drainGroup(cx, number)
 	}
 	return r
 }
 
-func (m *Machine) takeNumbered(q *queue, number uint64) ready.Ref {
-	r, _ := q.ready.take(&m.queuePool, number)
-	m.taken(q, &r)
+func (q *queue) takeNumbered(cx *context, number uint64) ready.Ref {
+	r, _ := q.ready.Take(&cx.queuePool, number)
+	q.taken(cx, &r)
 	return r
 }
 
@@ -108,9 +109,9 @@ func (m *Machine) hasMessageFor(h *channel, q *queue) bool {
 }
 
 // takeFor takes the message that hasMessageFor has found.
-func (m *Machine) takeFor(h *channel, q *queue, noAck bool) ready.Ref {
+func (q *queue) takeFor(cx *context, h *channel, noAck bool) ready.Ref {
 	if !q.grouped() {
-		return m.takeReady(q)
+		return q.takeReady(cx)
 	}
-	return m.takeNext(q, holderOf(h, 0), noAck)
+	return q.takeNext(cx, holderOf(h, 0), noAck)
 }

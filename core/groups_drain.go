@@ -14,13 +14,13 @@ import (
 const consumersCompared = 8
 
 func (q *queue) drainsGroups() bool {
-	return q.set.groupInFlight > 1 && q.vhost.has(feature.DrainingGroups)
+	return q.set.GroupInFlight > 1 && q.vhost.has(feature.DrainingGroups)
 }
 
 // drainGroup lets the group of a message drain, if the group is held and has ready messages.
-func (m *Machine) drainGroup(q *queue, number uint64) {
+func (q *queue) drainGroup(cx *context, number uint64) {
 	if q.drainsGroups() {
-		m.storeTurn(q, q.groups.Drain(q.groupOf(number)))
+		q.storeTurn(cx, q.groups.Drain(q.groupOf(number)))
 	}
 }
 
@@ -41,31 +41,31 @@ func (q *queue) keepsFailing(r *ready.Ref) bool {
 
 // mustReturn reports whether an owed delivery must be requeued instead of being sent again. A client that
 // resumes a session may not know that it has requeued an earlier message of the group.
-func (m *Machine) mustReturn(q *queue, r *ready.Ref) bool {
+func (q *queue) mustReturn(cx *context, r *ready.Ref) bool {
 	if !q.drainsGroups() {
 		return false
 	}
-	m.steps += stepsGroup
+	cx.steps += stepsGroup
 	endangersOthers := q.keepsFailing(r) && q.groups.Info(q.groupOf(r.Number)).Flying > 1
 	return endangersOthers || q.followsRequeue(r)
 }
 
 // returnOwedGets requeues a channel's owed gets from a queue, if the next of them must return.
 func (m *Machine) returnOwedGets(h *channel, q *queue) {
-	if tag := h.reget(q); tag != 0 && !m.fence.Holds() && m.mustReturn(q, &h.flight.Get(tag).Ref) {
+	if tag := h.reget(q); tag != 0 && !m.fence.Holds() && q.mustReturn(&m.context, &h.flight.Get(tag).Ref) {
 		m.requeueWhere(h, closed, func(r *ledger.Record) bool { return r.Consumer == 0 && r.Queue == q.ID && r.Flags&flagOwed != 0 })
 	}
 }
 
 // shouldHandOver reports whether a consumer holds the group of a key, and should leave it to another
 // consumer with room. That one must be idle, or have a full group's messages fewer than the holder keeps.
-func (m *Machine) shouldHandOver(holder *consumer, key uint64) bool {
-	q := holder.queue
+func (c *consumer) shouldHandOver(cx *context, key uint64) bool {
+	q := c.queue
 	if !q.drainsGroups() {
 		return false
 	}
 	flying := q.groups.Info(key).Flying
-	kept := int(holder.InFlight) - flying
+	kept := int(c.InFlight) - flying
 	if flying == 0 || kept == 0 {
 		return false
 	}
@@ -74,8 +74,8 @@ func (m *Machine) shouldHandOver(holder *consumer, key uint64) bool {
 		if other == nil || other.Priority < q.first.Priority { // a free group goes to the highest priority
 			break
 		}
-		m.steps += stepsVisit
-		hasLessWork := other.InFlight == 0 || kept-int(other.InFlight) >= q.set.groupInFlight
+		cx.steps += stepsVisit
+		hasLessWork := other.InFlight == 0 || kept-int(other.InFlight) >= q.set.GroupInFlight
 		if hasLessWork && other.hasRoom() {
 			return true
 		}

@@ -1,6 +1,9 @@
 package core
 
-import "github.com/understudy-mq/understudy/core/entry"
+import (
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
+)
 
 type headerRow struct {
 	Stamp    int64  // newest stamp applied, Unix ms
@@ -47,54 +50,54 @@ type header struct {
 	headerRow
 }
 
-func (*header) key(dst []byte) []byte { return keyOf(dst, tableHeader) }
-func (h *headerRow) code(c *rowCoder) {
-	c.i64(&h.Stamp)
-	c.u64(&h.Leader)
-	c.u64(&h.Term)
-	c.u32(&h.Vhosts)
-	c.u64(&h.Sessions)
-	c.u64(&h.Generation)
-	c.u64(&h.Chunks)
-	c.u64(&h.Level)
+func (*header) key(dst []byte) []byte { return codec.Key(dst, tableHeader) }
+func (h *headerRow) code(c *codec.Coder) {
+	c.I64(&h.Stamp)
+	c.U64(&h.Leader)
+	c.U64(&h.Term)
+	c.U32(&h.Vhosts)
+	c.U64(&h.Sessions)
+	c.U64(&h.Generation)
+	c.U64(&h.Chunks)
+	c.U64(&h.Level)
 	forClients := h.Clients != entry.ClientRules{}
 	checks := h.Unchecked != 0 || h.StallEnded != 0 || forClients
 	hasMode := h.ClusterMode != "" || h.ModeAsOf != 0 || checks
 	forLeases := h.LastResume != 0 || h.Topology != 0 || h.InheritedTopology != 0 || hasMode
 	hasRules := h.Rules != entry.QuorumRules{} || h.Inherited != 0 || forLeases
 	hasQuotas := h.Quotas != entry.Quotas{} || hasRules
-	if c.tail(h.Predates || h.Relaxes || h.Overdrawn || h.Tagged || h.WatchesStalls || h.Timeout != 0 || hasQuotas) {
-		c.booleans(&h.Predates, &h.Relaxes, &h.Overdrawn, &h.Tagged, &h.WatchesStalls)
+	if c.Tail(h.Predates || h.Relaxes || h.Overdrawn || h.Tagged || h.WatchesStalls || h.Timeout != 0 || hasQuotas) {
+		c.Bools(&h.Predates, &h.Relaxes, &h.Overdrawn, &h.Tagged, &h.WatchesStalls)
 	}
-	if c.tail(h.Timeout != 0 || hasQuotas) {
-		c.i64(&h.Timeout)
+	if c.Tail(h.Timeout != 0 || hasQuotas) {
+		c.I64(&h.Timeout)
 	}
-	if c.tail(hasQuotas) {
-		c.quotas(&h.Quotas)
+	if c.Tail(hasQuotas) {
+		codeQuotas(c, &h.Quotas)
 	}
-	if c.tail(hasRules) {
-		c.booleans(&h.Rules.NackCounts, &h.Rules.RequeueToBack, &h.Rules.HasLimit, &h.Rules.TimeoutReleases)
-		c.i64(&h.Rules.Limit)
+	if c.Tail(hasRules) {
+		c.Bools(&h.Rules.NackCounts, &h.Rules.RequeueToBack, &h.Rules.HasLimit, &h.Rules.TimeoutReleases)
+		c.I64(&h.Rules.Limit)
 	}
-	if c.tail(h.Inherited != 0 || forLeases) {
-		c.u64(&h.Inherited)
+	if c.Tail(h.Inherited != 0 || forLeases) {
+		c.U64(&h.Inherited)
 	}
-	if c.tail(forLeases) {
-		c.i64(&h.LastResume)
-		c.u32(&h.Topology)
-		c.u32(&h.InheritedTopology)
+	if c.Tail(forLeases) {
+		c.I64(&h.LastResume)
+		c.U32(&h.Topology)
+		c.U32(&h.InheritedTopology)
 	}
-	if c.tail(hasMode) {
-		c.str(&h.ClusterMode)
-		c.i64(&h.ModeAsOf)
+	if c.Tail(hasMode) {
+		c.Text(&h.ClusterMode)
+		c.I64(&h.ModeAsOf)
 	}
-	if c.tail(checks) {
-		c.i64(&h.Unchecked)
-		c.i64(&h.StallEnded)
+	if c.Tail(checks) {
+		c.I64(&h.Unchecked)
+		c.I64(&h.StallEnded)
 	}
-	if c.tail(forClients) {
-		c.u32(&h.Clients.Prefetch)
-		c.boolean(&h.Clients.RelaxedChecks)
+	if c.Tail(forClients) {
+		c.U32(&h.Clients.Prefetch)
+		c.Bool(&h.Clients.RelaxedChecks)
 	}
 }
 
@@ -109,8 +112,8 @@ type local struct {
 	localRow
 }
 
-func (*local) key(dst []byte) []byte { return keyOf(dst, tableLocal) }
-func (l *localRow) code(c *rowCoder) {
-	c.str(&l.ClusterID)
-	c.addresses(&l.Addresses)
+func (*local) key(dst []byte) []byte { return codec.Key(dst, tableLocal) }
+func (l *localRow) code(c *codec.Coder) {
+	c.Text(&l.ClusterID)
+	codeAddresses(c, &l.Addresses)
 }

@@ -8,26 +8,12 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-func TestLivenessMovesWithTheLog(t *testing.T) {
-	var l liveness
-	loc := func(index uint64) uint64 { return uint64(message.NewLoc(index, 9)) }
-	for i := uint64(1); i < 5_000_000; i += 50 {
-		l.add(loc(i), 100)
-		if i > 2000 {
-			l.remove(loc(i-2000), 100)
-		}
-	}
-	if cap(l.buckets) > 512 {
-		t.Errorf("%d buckets are held for 2000 entries", cap(l.buckets))
-	}
-}
-
 func TestModifiedDeliveriesAreCounted(t *testing.T) {
 	m := populated(t)
 	h := m.sessions.oldest().channels[0]
 	q := m.vhosts[0].queues.list[0]
 	count := func(outcome entry.Outcome) uint32 {
-		if q.ready.len() > 0 && h.flight.Len() == 0 {
+		if q.ready.Len() > 0 && h.flight.Len() == 0 {
 			m.waiting = append(m.waiting, q)
 			m.serve()
 		}
@@ -35,7 +21,7 @@ func TestModifiedDeliveriesAreCounted(t *testing.T) {
 		m.waiting = m.waiting[:0]
 		q.waiting = false
 		var first ready.Ref
-		q.ready.each(func(r ready.Ref) {
+		q.ready.Each(func(r ready.Ref) {
 			if first.Number == 0 {
 				first = r
 			}

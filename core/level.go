@@ -2,14 +2,14 @@ package core
 
 import (
 	"fmt"
-	"strconv"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // has reports whether a change of behaviour applies at the group's feature level.
-func (m *View) has(g feature.Gate) bool { return g.In(m.header.Level) }
+func (g *groupWide) has(gate feature.Gate) bool { return gate.In(g.header.Level) }
 
 // has reports whether a change of behaviour applies at the feature level of the vhost's group.
 func (v *vhost) has(g feature.Gate) bool { return g.In(v.header.Level) }
@@ -48,7 +48,7 @@ func (m *Machine) applyLevelRaise(x *entry.LevelRaise) {
 			m.reinterpret(v, from)
 		}
 		v.router.Limit(m.messageSteps())
-		m.recordAllChosen(v)
+		v.recordAllChosen(&m.context)
 		if !feature.Deduplication.In(from) && m.has(feature.Deduplication) {
 			v.beginDeduplication()
 		}
@@ -82,8 +82,8 @@ func (m *Machine) reinterpret(v *vhost, from uint64) {
 	}
 	if !feature.AbandonedQueuesExpire.In(from) || (!feature.UnusedQueuesStay.In(from) && m.has(feature.UnusedQueuesStay)) {
 		for q := range v.queues.all() {
-			if q.set.expires == none {
-				m.use(q) // the queue may have had an expiry that no longer applies
+			if q.set.Expires == none {
+				q.use(&m.context) // the queue may have had an expiry that no longer applies
 			}
 		}
 	}
@@ -93,44 +93,11 @@ func (m *Machine) reinterpret(v *vhost, from uint64) {
 func (m *View) Level() uint64 { return m.header.Level }
 
 // loadHeader loads the header row, and fails if the state needs a newer feature level.
-func (m *Machine) loadHeader(c *rowCoder) {
+func (m *Machine) loadHeader(c *codec.Coder) {
 	m.header.code(c)
-	if c.err == nil && m.header.Level > m.reads {
-		c.fail(fmt.Sprintf("the data needs feature level %d, but this version supports only %d: start a newer one",
+	if c.Err == nil && m.header.Level > m.reads {
+		c.Fail(fmt.Sprintf("the data needs feature level %d, but this version supports only %d: start a newer one",
 			m.header.Level, m.reads))
 	}
 	m.header.stored = true
-}
-
-// Rise is a scheduled upgrade: the cluster's next feature level, and the earliest time (Unix ms) at
-// which to raise it. Until then, nodes can still be downgraded.
-type Rise struct {
-	Level uint64
-	From  int64
-}
-
-// riser is a fake node id. A scheduled upgrade is stored as a NodeAddress with this id, because
-// version 0.1.0, which may lead during an upgrade, preserves such entries.
-const riser = 0
-
-func isRise(a NodeAddress) bool { return a.Node == riser }
-
-// Command returns the command that schedules this rise of the feature level. The zero Rise cancels
-// a scheduled one.
-func (r Rise) Command(cluster string) entry.Command {
-	cmd := &entry.NodeAddress{Cluster: cluster, Node: riser, Level: r.Level}
-	if r != (Rise{}) {
-		cmd.Address = strconv.FormatInt(r.From, 10)
-	}
-	return cmd
-}
-
-// Rise returns the scheduled rise of the feature level, which is cleared when a node's supported
-// level changes. Only the system group has it.
-func (m *View) Rise() (r Rise) {
-	if list := m.local.Addresses; len(list) > 0 && isRise(list[0]) {
-		r.Level = list[0].Level
-		r.From, _ = strconv.ParseInt(list[0].Address, 10, 64)
-	}
-	return r
 }

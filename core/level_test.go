@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/policies"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
@@ -46,7 +48,7 @@ func TestPatternsOfPCREWaitForTheFeatureLevel(t *testing.T) {
 				Vhost:      "/",
 				Name:       "of users",
 				ApplyTo:    "connections",
-				Definition: message.AppendTable(nil, message.Table{{Key: keyUser, Value: "^(?!guest)"}}),
+				Definition: message.AppendTable(nil, message.Table{{Key: policies.KeyUser, Value: "^(?!guest)"}}),
 			},
 		} {
 			if err := m.Apply(uint64(i+1), entry.AppendBatch(entry.AppendHeader(nil, 5), 0, 0, 0, entry.Append(nil, cmd)), fx); err != nil {
@@ -62,9 +64,9 @@ func TestPatternsOfPCREWaitForTheFeatureLevel(t *testing.T) {
 func TestAStateOfANewerFeatureLevelIsNotLoaded(t *testing.T) {
 	for level, want := range map[uint64]bool{entry.Level: true, entry.Level + 1: false} {
 		h := headerRow{Level: level}
-		c := rowCoder{encoding: true}
+		c := codec.Coder{Encoding: true}
 		h.code(&c)
-		err := New(0).Load((*header)(nil).key(nil), c.buf)
+		err := New(0).Load((*header)(nil).key(nil), c.Buf)
 		if (err == nil) != want || (!want && !strings.Contains(err.Error(), "start a newer one")) {
 			t.Errorf("a state of level %d: %v", level, err)
 		}

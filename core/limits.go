@@ -46,7 +46,7 @@ var ourBounds = bounds{
 	exchangeKeys:     1_000_000,
 	retained:         1_000_000,
 	numbering:        100_000,
-	tombstones:       tombstonesMax,
+	tombstones:       1 << 14,
 	clears:           2_000,
 	dues:             5_000,
 	unread:           10_000,
@@ -62,40 +62,40 @@ var ourBounds = bounds{
 
 // The error texts match RabbitMQ's for the limits that it also has.
 
-func (m *Machine) checkQueues(v *vhost, name string) (Code, string) {
-	if v.queues.len() < m.bounds.queues {
+func (v *vhost) checkQueues(cx *context, name string) (Code, string) {
+	if v.queues.len() < cx.bounds.queues {
 		return CodeOK, ""
 	}
 	return CodePreconditionFailed, fmt.Sprintf("cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached",
-		name, v.Name, m.bounds.queues)
+		name, v.Name, cx.bounds.queues)
 }
 
-func (m *Machine) checkExchanges(v *vhost, name string) (Code, string) {
-	if len(v.exchanges) < m.bounds.exchanges {
+func (v *vhost) checkExchanges(cx *context, name string) (Code, string) {
+	if len(v.exchanges) < cx.bounds.exchanges {
 		return CodeOK, ""
 	}
 	return CodePreconditionFailed, fmt.Sprintf("cannot declare %s: exchange limit of %d is reached",
-		v.named("exchange", name), m.bounds.exchanges)
+		v.named("exchange", name), cx.bounds.exchanges)
 }
 
-func (m *Machine) checkBindings(v *vhost) (Code, string) {
-	if len(v.bindings) < m.bounds.bindings {
+func (v *vhost) checkBindings(cx *context) (Code, string) {
+	if len(v.bindings) < cx.bounds.bindings {
 		return CodeOK, ""
 	}
-	return CodePreconditionFailed, fmt.Sprintf("cannot bind: binding limit in vhost '%s' (%d) is reached", v.Name, m.bounds.bindings)
+	return CodePreconditionFailed, fmt.Sprintf("cannot bind: binding limit in vhost '%s' (%d) is reached", v.Name, cx.bounds.bindings)
 }
 
-func (m *Machine) checkConsumers(h *channel) (Code, string) {
-	if len(h.consumers) < m.bounds.consumers {
+func (h *channel) checkConsumers(cx *context) (Code, string) {
+	if len(h.consumers) < cx.bounds.consumers {
 		return CodeOK, ""
 	}
-	return CodeNotAllowed, fmt.Sprintf("reached maximum (%d) of consumers per channel", m.bounds.consumers)
+	return CodeNotAllowed, fmt.Sprintf("reached maximum (%d) of consumers per channel", cx.bounds.consumers)
 }
 
-func (m *View) checkCopies(n int) (Code, string) {
-	if n <= m.bounds.copies {
+func (g *groupWide) checkCopies(n int) (Code, string) {
+	if n <= g.bounds.copies {
 		return CodeOK, ""
 	}
 	return CodePreconditionFailed, fmt.Sprintf("invalid message: %d routing keys in headers 'CC' and 'BCC' exceed the limit of %d",
-		n, m.bounds.copies)
+		n, g.bounds.copies)
 }

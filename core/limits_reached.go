@@ -42,19 +42,3 @@ func (v *vhost) noteQueueLimit(o *Overrun, kind string, id uint32) {
 func (v *vhost) noteVhostLimit(o *Overrun) {
 	*o = Overrun{o.Count + 1, v.header.Stamp, "vhost '" + v.Name + "'"}
 }
-
-// slideWindow drops a session's oldest deduplication ids. That counts as a reached limit only if
-// they are so new that the client cannot have received their confirms.
-func (m *Machine) slideWindow(s *session) {
-	if s.windows[0].Stamp == m.header.Stamp {
-		s.vhost.noteLimit(&m.work.Limits.SessionIDs, "a session of user", s.User)
-	}
-	m.dropWindow(s.windows[0])
-}
-
-// evictWindow drops the oldest deduplication ids in the whole group.
-func (m *Machine) evictWindow() {
-	w := m.dedup.windows.oldest()
-	w.session.vhost.noteLimit(&m.work.Limits.GroupIDs, "a session of user", w.session.User)
-	m.dropWindow(w)
-}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -47,12 +48,12 @@ func (m *Machine) applyQuotas(x *entry.Quotas) {
 	}
 }
 
-func (c *rowCoder) quotas(x *entry.Quotas) {
-	c.u64(&x.ParkedSessions)
-	c.u64(&x.Wills)
-	c.u64(&x.WillBytes)
-	c.u64(&x.Retained)
-	c.u64(&x.RetainedBytes)
+func codeQuotas(c *codec.Coder, x *entry.Quotas) {
+	c.U64(&x.ParkedSessions)
+	c.U64(&x.Wills)
+	c.U64(&x.WillBytes)
+	c.U64(&x.Retained)
+	c.U64(&x.RetainedBytes)
 }
 
 // account returns the principal under which a user's additions are counted, or "" if no quota

@@ -2,6 +2,7 @@ package core
 
 import (
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 )
 
 // A group's replication state is one local row: it is outside the fingerprint and is not replicated
@@ -106,53 +107,53 @@ type link struct {
 	linkRow
 }
 
-func (*link) key(dst []byte) []byte { return keyOf(dst, tableLink) }
-func (l *linkRow) code(c *rowCoder) {
-	c.u8((*uint8)(&l.Role))
-	c.generation(&l.Generation)
-	c.str(&l.Source)
-	c.generation(&l.SourceGeneration)
-	c.position(&l.Position)
-	c.i64(&l.Stamp)
-	c.u64(&l.Print)
-	c.u64(&l.Diverged)
-	c.boolean(&l.Rewound)
+func (*link) key(dst []byte) []byte { return codec.Key(dst, tableLink) }
+func (l *linkRow) code(c *codec.Coder) {
+	c.U8((*uint8)(&l.Role))
+	codeGeneration(c, &l.Generation)
+	c.Text(&l.Source)
+	codeGeneration(c, &l.SourceGeneration)
+	codePosition(c, &l.Position)
+	c.I64(&l.Stamp)
+	c.U64(&l.Print)
+	c.U64(&l.Diverged)
+	c.Bool(&l.Rewound)
 	l.SourceFence.code(c)
-	c.str(&l.Switch)
-	c.u8((*uint8)(&l.SwitchState))
-	c.u64(&l.Since)
+	c.Text(&l.Switch)
+	c.U8((*uint8)(&l.SwitchState))
+	c.U64(&l.Since)
 	l.Fence.code(c)
-	c.u8((*uint8)(&l.Confirms))
-	c.str(&l.ConfirmsFor)
-	c.str(&l.ConfirmsWhy)
+	c.U8((*uint8)(&l.Confirms))
+	c.Text(&l.ConfirmsFor)
+	c.Text(&l.ConfirmsWhy)
 	l.failoverRow.code(c)
 }
 
-func (f *Fence) code(c *rowCoder) {
-	c.str(&f.Switch)
-	c.i64(&f.Drain)
-	c.boolean(&f.Fenced)
-	c.u64(&f.FencedAt)
-	c.str(&f.Hosts)
-	c.generation(&f.By)
-	c.str(&f.Cancelled)
+func (f *Fence) code(c *codec.Coder) {
+	c.Text(&f.Switch)
+	c.I64(&f.Drain)
+	c.Bool(&f.Fenced)
+	c.U64(&f.FencedAt)
+	c.Text(&f.Hosts)
+	codeGeneration(c, &f.By)
+	c.Text(&f.Cancelled)
 }
 
-func (c *rowCoder) generation(g *entry.Generation) {
-	c.u64(&g.Number)
-	c.str(&g.Cluster)
+func codeGeneration(c *codec.Coder, g *entry.Generation) {
+	c.U64(&g.Number)
+	c.Text(&g.Cluster)
 }
 
-func (c *rowCoder) position(p *entry.Position) {
-	c.u64(&p.Index)
-	c.u64(&p.Term)
-	c.u64(&p.Hash)
+func codePosition(c *codec.Coder, p *entry.Position) {
+	c.U64(&p.Index)
+	c.U64(&p.Term)
+	c.U64(&p.Hash)
 }
 
 // LocalRow reports whether a checkpointed row is local to this cluster. Another cluster's initial
 // snapshot leaves such rows out.
 func LocalRow(key []byte) bool {
-	return len(key) > 0 && (table(key[0]) == tableLocal || table(key[0]) == tableLink)
+	return len(key) > 0 && (codec.Table(key[0]) == tableLocal || codec.Table(key[0]) == tableLink)
 }
 
 // Link returns the group's replication state.

@@ -35,7 +35,7 @@ func (v *vhost) namedContents(visit func(ContentName, message.Loc)) {
 		}
 	}
 	for q := range v.queues.all() {
-		q.ready.each(func(r ready.Ref) { record(r.Number, false, message.Loc(r.Loc), r.Size) })
+		q.ready.Each(func(r ready.Ref) { record(r.Number, false, message.Loc(r.Loc), r.Size) })
 	}
 	v.sessions.each(func(s *session) {
 		for _, h := range s.channels {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -28,26 +29,21 @@ type register struct {
 	Value    string
 }
 
-func (f *failoverRow) code(c *rowCoder) {
+func (f *failoverRow) code(c *codec.Coder) {
 	written := slices.ContainsFunc(f.Registers, func(r register) bool { return r != register{} })
-	if !c.tail(f.Guard != entry.Guard{} || f.SourceGuard != entry.Guard{} || written) {
+	if !c.Tail(f.Guard != entry.Guard{} || f.SourceGuard != entry.Guard{} || written) {
 		return
 	}
 	for _, g := range []*entry.Guard{&f.Guard, &f.SourceGuard} {
-		c.u64(&g.Number)
-		c.str(&g.Standby)
-		c.boolean(&g.Off)
+		c.U64(&g.Number)
+		c.Text(&g.Standby)
+		c.Bool(&g.Off)
 	}
-	n := uint64(len(f.Registers))
-	c.count(&n)
-	if !c.encoding && n > 0 {
-		f.Registers = make([]register, n)
-	}
-	for i := range f.Registers {
+	for i := range codec.Len(c, &f.Registers) {
 		r := &f.Registers[i]
-		c.str(&r.Name)
-		c.u64(&r.Revision)
-		c.str(&r.Value)
+		c.Text(&r.Name)
+		c.U64(&r.Revision)
+		c.Text(&r.Value)
 	}
 }
 
@@ -112,24 +108,10 @@ func (m *View) GuardedConfirms() (list []Confirm) {
 	cluster := m.chosenMode()
 	for _, v := range m.vhosts {
 		if m.vhost[v.Name] == v {
-			list = append(list, v.modeSources(cluster).guardedConfirm(v.Name))
+			list = append(list, v.modeSources(cluster).GuardedConfirm(v.Name))
 		}
 	}
 	return list
-}
-
-func (s modeSources) guardedConfirm(vhost string) Confirm {
-	c := s.confirm(vhost)
-	if c.Mode != ConfirmAsync {
-		return c
-	}
-	if c.Mode = ConfirmSync; s.has(policyConfirm) {
-		c.Mode = ConfirmBounded
-	}
-	if !s.has(policyOnLoss) {
-		c.Degrade = 0
-	}
-	return c
 }
 
 // refreshModes reports whether automatic failover or the cluster's mode makes confirms wait, and if so makes the nodes

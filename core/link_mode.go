@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/policies"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -15,37 +16,18 @@ import (
 // wait for a lost standby without a limit, or for automatic failover's time.
 const DefaultMode = "default"
 
-var modeKeys = []string{policyConfirm, policyMaxLag, policyOnLoss}
-
 // SetsMode reports whether a policy's definition has a key of the replication mode.
 func SetsMode(definition []byte) bool {
 	t, _ := message.ParseTable(definition) // an invalid table has no keys
-	return slices.ContainsFunc(modeKeys, modeSources{t}.has)
+	return policies.ModeSources{t}.HasAny()
 }
 
 // MayWeakenMode reports whether a policy's definition says anything of the replication mode but that it is synchronous.
 func MayWeakenMode(definition []byte) bool {
 	t, _ := message.ParseTable(definition) // an invalid table has no keys
 	return slices.ContainsFunc(t, func(f message.Field) bool {
-		return slices.Contains(modeKeys, f.Key) && (f.Key != policyConfirm || f.Value != "sync")
+		return slices.Contains(policies.ModeKeys, f.Key) && (f.Key != policies.KeyConfirm || f.Value != "sync")
 	})
-}
-
-// modeSources has the definitions from which a vhost takes the keys of its replication mode, in descending precedence.
-type modeSources []message.Table
-
-func (s modeSources) get(key string) (any, bool) {
-	for _, t := range s {
-		if value, ok := t.Get(key); ok {
-			return value, true
-		}
-	}
-	return nil, false
-}
-
-func (s modeSources) has(key string) bool {
-	_, ok := s.get(key)
-	return ok
 }
 
 // modePolicies returns the policies that decide the vhost's replication mode. One without link-confirm does not
@@ -59,23 +41,23 @@ func (v *vhost) modePolicies() (own, operator *policy) {
 
 func (list ranking) forMode() (chosen *policy) {
 	for _, p := range list {
-		keys := modeSources{p.table()}
-		if p.ofVhost && keys.has(policyConfirm) {
+		keys := policies.ModeSources{p.table()}
+		if p.ofVhost && keys.Has(policies.KeyConfirm) {
 			return p
 		}
-		if p.ofVhost && chosen == nil && slices.ContainsFunc(modeKeys, keys.has) {
+		if p.ofVhost && chosen == nil && keys.HasAny() {
 			chosen = p
 		}
 	}
 	return chosen
 }
 
-// modeSources leaves the cluster's keys out if a policy sets the mode. The cluster's link-on-loss could otherwise
+// policies.ModeSources leaves the cluster's keys out if a policy sets the mode. The cluster's link-on-loss could otherwise
 // weaken a policy that relies on the default.
-func (v *vhost) modeSources(cluster message.Table) modeSources {
+func (v *vhost) modeSources(cluster message.Table) policies.ModeSources {
 	own, operator := v.modePolicies()
-	sources := modeSources{operator.table(), own.table()}
-	if sources.has(policyConfirm) {
+	sources := policies.ModeSources{operator.table(), own.table()}
+	if sources.Has(policies.KeyConfirm) {
 		return sources
 	}
 	return append(sources, cluster)
@@ -83,23 +65,23 @@ func (v *vhost) modeSources(cluster message.Table) modeSources {
 
 func (m *View) clusterMode() message.Table {
 	if m.header.ClusterMode == DefaultMode {
-		return message.Table{{Key: policyConfirm, Value: ConfirmSync.String()}}
+		return message.Table{{Key: policies.KeyConfirm, Value: ConfirmSync.String()}}
 	}
 	return m.chosenMode()
 }
 
 // chosenMode is clusterMode without DefaultMode, in whose place automatic failover has defaults of its own.
-func (m *View) chosenMode() message.Table {
-	if m.header.ClusterMode == DefaultMode {
+func (g *groupWide) chosenMode() message.Table {
+	if g.header.ClusterMode == DefaultMode {
 		return nil
 	}
-	t, _ := message.ParseTable([]byte(m.header.ClusterMode)) // applyReplicationMode has checked it
+	t, _ := message.ParseTable([]byte(g.header.ClusterMode)) // applyReplicationMode has checked it
 	return t
 }
 
 // clusterWaits reports whether the cluster's mode makes confirms wait for a standby.
 func (m *View) clusterWaits() bool {
-	return modeSources{m.clusterMode()}.confirm("").Mode != ConfirmAsync
+	return policies.ModeSources{m.clusterMode()}.Confirm("").Mode != ConfirmAsync
 }
 
 // ReplicationMode returns the Definition of the group's entry.ReplicationMode.
@@ -112,14 +94,15 @@ func CheckReplicationMode(definition []byte) error {
 		return err
 	}
 	for _, f := range t {
-		if !slices.Contains(modeKeys, f.Key) {
-			return fmt.Errorf("unknown key '%s': the keys are %s, %s and %s", f.Key, policyConfirm, policyMaxLag, policyOnLoss)
+		if !slices.Contains(policies.ModeKeys, f.Key) {
+			return fmt.Errorf("unknown key '%s': the keys are %s, %s and %s",
+				f.Key, policies.KeyConfirm, policies.KeyMaxLag, policies.KeyOnLoss)
 		}
 	}
-	if _, ok := t.Get(policyConfirm); !ok {
-		return fmt.Errorf("the key '%s' is missing", policyConfirm)
+	if _, ok := t.Get(policies.KeyConfirm); !ok {
+		return fmt.Errorf("the key '%s' is missing", policies.KeyConfirm)
 	}
-	return checkConfirm(t)
+	return policies.CheckConfirm(t)
 }
 
 func (m *Machine) applyReplicationMode(x *entry.ReplicationMode) {
@@ -153,7 +136,7 @@ func (m *View) ModePolicy(vhost string) (name, pattern string) {
 	if v := m.vhost[vhost]; v != nil {
 		own, operator := v.modePolicies()
 		for _, p := range []*policy{operator, own} {
-			if _, ok := p.table().Get(policyConfirm); ok {
+			if _, ok := p.table().Get(policies.KeyConfirm); ok {
 				return p.Name, p.Pattern
 			}
 		}
@@ -163,8 +146,7 @@ func (m *View) ModePolicy(vhost string) (name, pattern string) {
 
 // SetsMode reports whether a policy can change its vhost's replication mode.
 func (p PolicyInfo) SetsMode() bool {
-	t, _ := message.ParseTable(p.Definition) // it parsed when the policy was set
-	return p.ApplyTo == "vhost" && slices.ContainsFunc(modeKeys, modeSources{t}.has)
+	return p.ApplyTo == "vhost" && SetsMode(p.Definition)
 }
 
 // Waiting says whether a vhost's confirms wait for a standby now.

@@ -98,14 +98,14 @@ func (m *Machine) jump(kind string) {
 			p.Pulled += gapWide
 			m.touch(p)
 		}
-		keeps := m.keepsOffsets(v, kind)
+		keeps := v.keepsOffsets(&m.context, kind)
 		for q := range v.queues.all() {
 			switch {
 			case q.stream == nil:
 			case keeps:
-				m.continueStream(q.stream)
+				q.stream.continueStream(&m.context)
 			default:
-				m.jumpStream(q.stream)
+				q.stream.jump(&m.context)
 			}
 		}
 	}
@@ -113,12 +113,12 @@ func (m *Machine) jump(kind string) {
 
 // keepsOffsets reports whether a promotion has kept every message that a reader of a vhost's streams can have seen.
 // Otherwise a reader with a stored offset would skip the new messages that reuse the lost offsets.
-func (m *Machine) keepsOffsets(v *vhost, kind string) bool {
+func (v *vhost) keepsOffsets(cx *context, kind string) bool {
 	switch {
-	case !m.has(feature.KeptOffsets):
+	case !cx.has(feature.KeptOffsets):
 		return false
 	case kind == entry.PromotionGuarded:
-		return v.modeSources(m.chosenMode()).guardedConfirm(v.Name).Mode == ConfirmSync
+		return v.modeSources(cx.chosenMode()).GuardedConfirm(v.Name).Mode == ConfirmSync
 	}
 	return kind == entry.PromotionPlanned
 }

@@ -49,7 +49,7 @@ func (m *View) PullDestination(x *entry.PullAccept) (vhost, queue string) {
 func (m *View) EachQueued(visit func(queue string, record message.Loc)) {
 	for _, v := range m.vhosts {
 		for q := range v.queues.all() {
-			q.ready.each(func(r ready.Ref) { visit(q.Name, message.Loc(r.Loc)) })
+			q.ready.Each(func(r ready.Ref) { visit(q.Name, message.Loc(r.Loc)) })
 		}
 		for q, c := range v.pendingCopies() {
 			visit(q.Name, c.loc)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/annotation"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
@@ -50,9 +51,9 @@ type Copy struct {
 func Copies(m *Machine) map[CopyOf]Copy {
 	all := map[CopyOf]Copy{}
 	note := func(q *queue, r *ready.Ref, x Copy) {
-		x.Loc, x.Size, x.Priority, x.Failures = message.Loc(r.Loc), r.Size, priorityOf(r), r.Flags>>countShift
-		if q.set.ranked {
-			x.Priority = (x.Priority + unranked) % ranks
+		x.Loc, x.Size, x.Priority, x.Failures = message.Loc(r.Loc), r.Size, ready.LaneOf(r), r.Flags>>countShift
+		if q.set.Ranked {
+			x.Priority = (x.Priority + ready.Unranked) % ready.Ranks
 		}
 		x.Redelivered, x.Expires = r.Flags&flagRedelivered != 0, q.expiresAt(r)
 		x.Remarks = string(q.vhost.remarks.of[r.Number].in(q.ID))
@@ -62,14 +63,14 @@ func Copies(m *Machine) map[CopyOf]Copy {
 	}
 	for _, v := range m.vhosts {
 		for q := range v.queues.all() {
-			q.ready.each(func(r ready.Ref) { note(q, &r, Copy{Place: CopyReady}) })
+			q.ready.Each(func(r ready.Ref) { note(q, &r, Copy{Place: CopyReady}) })
 		}
 		v.eachDelayed(func(x *delayed) {
 			if q := v.queue[x.Queue]; q != nil {
 				r := x.ref()
 				copy := Copy{Place: CopyWaiting, Until: x.Until, Died: x.Died, Scheduled: x.Scheduled}
 				if x.Died != 0 {
-					copy.Reason = reasonNames[x.letterRow.Reason]
+					copy.Reason = annotation.ReasonNames[x.letterRow.Reason]
 				}
 				note(q, &r, copy)
 			}
@@ -114,11 +115,11 @@ func QueueLooks(m *Machine) map[[2]uint32]QueueLook {
 	all := map[[2]uint32]QueueLook{}
 	for _, v := range m.vhosts {
 		for q := range v.queues.all() {
-			look := QueueLook{Name: q.Name, Limited: q.trims, DeliveryLimit: q.deliveryLimit(), DeadLetters: q.set.deadLetters,
-				Exchange: q.set.deadExchange, Key: q.set.deadKey, KeyGiven: q.set.hasDeadKey, ExpiresAtOnce: q.set.ttl == 0,
-				KeepsDeadLetters: !q.trims && !q.rejects() && q.set.ttl != 0, TTL: q.set.ttl, MaxPriority: q.set.maxPriority,
-				GroupSource: q.set.groupKey}
-			if q.set.ranked {
+			look := QueueLook{Name: q.Name, Limited: q.trims, DeliveryLimit: q.deliveryLimit(), DeadLetters: q.set.DeadLetters,
+				Exchange: q.set.DeadExchange, Key: q.set.DeadKey, KeyGiven: q.set.HasDeadKey, ExpiresAtOnce: q.set.TTL == 0,
+				KeepsDeadLetters: !q.trims && !q.rejects() && q.set.TTL != 0, TTL: q.set.TTL, MaxPriority: q.set.MaxPriority,
+				GroupSource: q.set.GroupKey}
+			if q.set.Ranked {
 				look.MaxPriority, look.NoPriority = 31, 4
 			}
 			all[[2]uint32{q.Vhost, q.ID}] = look
@@ -130,7 +131,7 @@ func QueueLooks(m *Machine) map[[2]uint32]QueueLook {
 // DeadLettering returns the queues of a vhost that have messages and dead-letter them.
 func DeadLettering(m *Machine, vhost string) (names []string) {
 	for q := range m.vhost[vhost].queues.all() {
-		if q.set.deadLetters && q.ready.len() > 0 {
+		if q.set.DeadLetters && q.ready.Len() > 0 {
 			names = append(names, q.Name)
 		}
 	}
@@ -242,7 +243,7 @@ func Annotated(m *Machine) map[MessageOf]Annotations {
 				Deaths:     t.Deaths,
 			}
 			if t.Moved {
-				x.FirstReason = reasonNames[t.FirstReason]
+				x.FirstReason = annotation.ReasonNames[t.FirstReason]
 			}
 			all[MessageOf{v.Vhost, t.Number}] = x
 		}
@@ -275,7 +276,7 @@ func RoutesOf(m *Machine, vhost uint32, exchange string, keys []string, headers 
 	v := vhostBy(m, vhost)
 	v.router.Seed(seed)
 	for _, key := range keys {
-		routes = v.router.Route([]byte(exchange), []byte(key), func() message.Table { return tableOf(headers) }, routes)
+		routes = v.router.Route([]byte(exchange), []byte(key), func() message.Table { return message.TableOf(headers) }, routes)
 	}
 	slices.Sort(routes)
 	return slices.Compact(routes)
@@ -302,8 +303,8 @@ func AnyReinstate(m *Machine, r entry.Ref, random func(int) int) *entry.Reinstat
 		x.Consumer = c.Tag
 		x.NoAck = c.NoAck
 	}
-	if q.ready.len() > 0 {
-		x.Number = q.ready.top().First() + uint64(random(5)/3)
+	if q.ready.Len() > 0 {
+		x.Number = q.ready.Top().First() + uint64(random(5)/3)
 	}
 	return x
 }

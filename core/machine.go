@@ -4,8 +4,9 @@ import (
 	"fmt"
 
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/core/internal/ledger"
-	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/logref"
+	"github.com/understudy-mq/understudy/core/internal/system"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/invariant"
@@ -25,7 +26,7 @@ type Machine struct {
 }
 
 // View is the state of one Raft group's vhosts. Its methods change nothing that is replicated, and
-// it has no way back to its Machine. They may fill caches, so a View has the concurrency of a Machine.
+// give no access to its Machine. They may fill caches, so a View has the concurrency of a Machine.
 //
 // Its objects have their replicated fields in a row struct, such as queueRow. All other fields are
 // derived from rows, and Loaded rebuilds them.
@@ -34,13 +35,12 @@ type Machine struct {
 // that count messages or consumers do not hold in the incomplete copy of a moving vhost. The
 // scripts and the random tests check them after every entry; see Audit.
 type View struct {
-	config
+	groupWide
 
 	index uint64 // of the entry that is being applied, or else of the last one
 
-	header header
-	local  local
-	link   link
+	local local
+	link  link
 
 	// nodes has every node that has ever registered.
 	//
@@ -69,26 +69,18 @@ type View struct {
 	// Invariant: nil, or in session.
 	lastUsed *session
 
-	access        access
-	vhostRegistry vhostRegistry
-	parameters    []*parameter // by vhost and name
-	dedup         dedup
+	// systemTables has the users, permissions, vhost registry and parameters of the system group.
+	//
+	// Invariant: systemRows has an object for exactly its rows.
+	systemTables
+	systemRows map[system.Row]*systemRow
+
+	dedup dedup
 
 	// traced has the traced messages of all vhosts, oldest first.
 	//
 	// Invariant: there are at most bounds.traced, and each is in its vhost's map traced.
 	traced series[*traced]
-
-	// fingerprint is updated with every change.
-	//
-	// Invariant: equal to Recompute().
-	fingerprint uint64
-
-	// live counts the references to message contents in the log, so that the store knows which
-	// contents it must keep.
-	//
-	// Invariant: equal to a count over all rows, ready messages and deliveries.
-	live liveness
 
 	// basisFloor is the least Preview.Basis. The last entry that touched an object is in its changedAt,
 	// or in queuesChangedAt, and is 0 after a load. So the floor is at least the first entry since the
@@ -96,7 +88,6 @@ type View struct {
 	basisFloor      uint64
 	queuesChangedAt *[changeSlots]uint64
 
-	work   Work
 	counts SessionCounts
 
 	// looping has the searches that have lately found a looping message. No command reads it.
@@ -110,8 +101,26 @@ type View struct {
 	agenda
 
 	// Reused memory, which reads need too.
-	coder   rowCoder
+	coder   codec.Coder
 	hashing []byte
+}
+
+// groupWide is the part of the state that belongs to the whole group, and links no objects.
+type groupWide struct {
+	config
+	header header
+	work   Work
+
+	// fingerprint is updated with every change.
+	//
+	// Invariant: equal to Recompute().
+	fingerprint uint64
+
+	// live counts the references to message contents in the log, so that the store knows which
+	// contents it must keep.
+	//
+	// Invariant: equal to a count over all rows, ready messages and deliveries.
+	live logref.Counts
 }
 
 // config does not change while entries are applied.
@@ -150,19 +159,16 @@ type agenda struct {
 
 // current describes the entry and the command that are being applied.
 //
-// Invariant: between entries, touched, waiting, owing and doomed are empty, and data, fx, resumed
-// and standIn.channel are nil.
+// Invariant: between entries, data, resumed and standIn.channel are nil.
 type current struct {
+	context
+
 	data      []byte
-	fx        *Effects
 	fence     *Fence     // of the cluster that wrote the entry
 	replaying bool       // the entry was replicated from a primary
-	relaxed   bool       // the entry may be applied before it is synced, and feature.SyncPoints applies
 	muted     Fence      // the fence for a standby's own entries, which must not change replicated state
 	nowhere   Effects    // discards the effects of replayed entries
 	replayed  *Effects   // receives the trace steps of a replayed entry
-	touched   []object   // changed by this entry
-	unsealed  []Effect   // this entry's effects for exact sessions
 	kept      []Kept     // this entry's changes to streams
 	dueLeft   int        // timers and expiries that this entry may still process
 	clearLeft int        // purged messages and objects that this entry may still free
@@ -172,14 +178,7 @@ type current struct {
 	batch      entry.Batch
 	opened     opened
 	commandAt  int              // the command's offset in batch
-	commands   uint64           // commands since the process started; identifies this command
-	waiting    []*queue         // to be served when the command ends
-	owing      []*consumer      // have credit and owed deliveries; served when the command ends
-	doomed     []*exchange      // auto-delete exchanges that have lost their last binding
 	cascade    int              // dead letters made from messages that this command enqueued
-	steps      int              // work of this command so far
-	ceded      int              // steps of the slice that are left to other vhosts; 0 outside a Tick
-	deliveries int              // made by this command so far
 	payer      *vhost           // is charged for the steps; may be nil
 	resumed    *deferredCommand // the command's row, if it was deferred
 	unfinished bool             // the deferred command must continue in a later entry
@@ -199,8 +198,6 @@ func (m *Machine) atRest() bool {
 
 // scratch is reused memory, so that a message needs no allocation.
 type scratch struct {
-	queuePool ready.Pool
-	tagPool   ledger.Pool
 
 	// Each of these is filled by the function that decodes its command, which then passes it on as a
 	// parameter. No other function reads the field.
@@ -217,10 +214,12 @@ type scratch struct {
 // New returns the empty state of a group.
 func New(group uint64) *Machine {
 	m := &Machine{View: View{
-		config:  config{group: group, bounds: ourBounds, budget: ourBudget, reads: entry.Level, sides: sideTables},
-		vhost:   make(map[string]*vhost),
-		session: make(map[uint64]*session),
+		config:     config{group: group, bounds: ourBounds, budget: ourBudget, reads: entry.Level, sides: sideTables},
+		vhost:      make(map[string]*vhost),
+		session:    make(map[uint64]*session),
+		systemRows: make(map[system.Row]*systemRow),
 	}}
+	m.context.groupWide = &m.View.groupWide
 	m.local.local, m.link.local = true, true
 	m.muted = mutedFence()
 	m.queuesChangedAt = new([changeSlots]uint64)
@@ -240,20 +239,6 @@ func (m *View) ClusterID() string { return m.local.ClusterID }
 
 // Stamp returns the timestamp of the newest applied entry, in Unix milliseconds.
 func (m *View) Stamp() int64 { return m.header.Stamp }
-
-// Incarnation returns a node's registration: its newest incarnation, the nonce of its process and
-// the sequence number of its last applied batch. The nonce is 0 if the node is marked down. All
-// three are 0 for an unknown node.
-func (m *View) Incarnation(node uint64) (incarnation, nonce, seq uint64) {
-	n := m.node(node)
-	switch {
-	case n == nil:
-		return 0, 0, 0
-	case !n.Up:
-		return n.Incarnation, 0, n.Seq
-	}
-	return n.Incarnation, n.Nonce, n.Seq
-}
 
 // Apply applies one entry in the format of core/entry, and appends its effects to fx. Empty data,
 // as in Raft's own entries, changes nothing. index only goes into Locs; the replicated state does
@@ -543,12 +528,18 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyLetterRead(x)
 	case *entry.PullOffer:
 		m.applyPullOffer(x)
+	case *entry.Refuse:
+		m.applyRefuse(x)
+	case *entry.CopyStep:
+		m.applyCopyStep(x)
+	case *entry.CopyState:
+		m.applyCopyState(x)
 	case *entry.SessionClose:
 		m.applySessionClose(x)
 	case *entry.SessionHandOver:
 		m.applySessionHandOver(x)
 	default:
-		if !m.applyExact(cmd) && !m.applyAccess(cmd) && !m.applyLink(cmd) && !m.applyVhosts(cmd) && !m.applyToFragment(cmd) {
+		if !m.applyExact(cmd) && !m.applySystem(cmd) && !m.applyLink(cmd) && !m.applyToFragment(cmd) {
 			m.applyOnChannel(cmd)
 		}
 	}
@@ -620,3 +611,7 @@ func (m *Machine) applyOnChannel(cmd entry.Command) {
 		m.applyTxRollback(x)
 	}
 }
+
+// Applying returns the index of the entry that was last passed to Apply, or 0 if there was none
+// since the machine was loaded.
+func (m *View) Applying() uint64 { return m.index }

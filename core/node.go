@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 )
 
 type nodeRow struct {
@@ -21,14 +22,14 @@ type node struct {
 	nodeRow
 }
 
-func (n *node) key(dst []byte) []byte { return keyOf(dst, tableNode, n.Node) }
-func (n *nodeRow) code(c *rowCoder) {
-	c.u64(&n.Node)
-	c.u64(&n.Incarnation)
-	c.u64(&n.Nonce)
-	c.u64(&n.Seq)
-	c.boolean(&n.Up)
-	c.u8(&n.Alarms)
+func (n *node) key(dst []byte) []byte { return codec.Key(dst, tableNode, n.Node) }
+func (n *nodeRow) code(c *codec.Coder) {
+	c.U64(&n.Node)
+	c.U64(&n.Incarnation)
+	c.U64(&n.Nonce)
+	c.U64(&n.Seq)
+	c.Bool(&n.Up)
+	c.U8(&n.Alarms)
 }
 
 func (m *View) node(id uint64) *node {
@@ -97,4 +98,18 @@ func (m *Machine) applyClusterInit(x *entry.ClusterInit) {
 		m.local.ClusterID = x.ID
 		m.touch(&m.local)
 	}
+}
+
+// Incarnation returns a node's registration: its newest incarnation, the nonce of its process and
+// the sequence number of its last applied batch. The nonce is 0 if the node is marked down. All
+// three are 0 for an unknown node.
+func (m *View) Incarnation(node uint64) (incarnation, nonce, seq uint64) {
+	n := m.node(node)
+	switch {
+	case n == nil:
+		return 0, 0, 0
+	case !n.Up:
+		return n.Incarnation, 0, n.Seq
+	}
+	return n.Incarnation, n.Nonce, n.Seq
 }

@@ -3,6 +3,8 @@ package core
 import (
 	"slices"
 
+	"github.com/understudy-mq/understudy/core/internal/annotation"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -32,11 +34,11 @@ type letterPause struct {
 }
 
 // code encodes or decodes the pause. more says that further fields follow.
-func (p *letterPause) code(c *rowCoder, more bool) {
-	c.i64(&p.LettersResume)
-	c.boolean(&p.LettersMultiply)
-	if c.tail(p.NextTurn != 0 || more) {
-		c.i64(&p.NextTurn)
+func (p *letterPause) code(c *codec.Coder, more bool) {
+	c.I64(&p.LettersResume)
+	c.Bool(&p.LettersMultiply)
+	if c.Tail(p.NextTurn != 0 || more) {
+		c.I64(&p.NextTurn)
 	}
 }
 
@@ -60,8 +62,8 @@ func (m *Machine) piledCopies(v *vhost, routes []uint32) int {
 		if q.usesSlack() { // an alarm limits slack, and a pause would keep the source's backlog and with it the alarm
 			return false
 		}
-		dropsAnother := q.trims && !q.set.deadLetters && q.over()
-		return (q.ready.len()-1)*len(routes) > m.bounds.pile && !dropsAnother
+		dropsAnother := q.trims && !q.set.DeadLetters && q.over()
+		return (q.ready.Len()-1)*len(routes) > m.bounds.pile && !dropsAnother
 	})
 }
 
@@ -76,14 +78,14 @@ func (m *Machine) pauseAfterLetter(v *vhost, x *delayedRow, routes []uint32, del
 		m.pauseDelays(v, piled)
 		return
 	}
-	why := reason(x.Reason)
-	if piled == 0 || (why != reasonExpired && why != reasonMaxLength) {
+	why := annotation.Reason(x.Reason)
+	if piled == 0 || (why != annotation.Expired && why != annotation.MaxLength) {
 		return
 	}
 	if q := v.queue[x.Queue]; q != nil {
 		if !q.lettersPaused() {
 			q.LettersResume = m.header.Stamp + pauseMillis
-			m.noteLag(v, pauseMillis)
+			v.noteLag(&m.context, pauseMillis)
 		}
 		q.LettersMultiply = q.LettersMultiply || piled > 1
 		m.touch(q)
@@ -92,10 +94,10 @@ func (m *Machine) pauseAfterLetter(v *vhost, x *delayedRow, routes []uint32, del
 }
 
 // resumeLetters ends a queue's pause if its time is up.
-func (m *Machine) resumeLetters(q *queue) {
-	if q.lettersPaused() && q.LettersResume <= m.header.Stamp {
+func (q *queue) resumeLetters(cx *context) {
+	if q.lettersPaused() && q.LettersResume <= cx.header.Stamp {
 		q.letterPause = letterPause{}
-		m.touch(q)
+		cx.touch(q)
 	}
 }
 
@@ -103,7 +105,7 @@ func (m *Machine) resumeLetters(q *queue) {
 func (m *Machine) pauseDelays(v *vhost, piled int) {
 	if piled > copiesOfADelay {
 		v.DelaysResume = m.header.Stamp + pauseMillis
-		m.noteLag(v, pauseMillis)
+		v.noteLag(&m.context, pauseMillis)
 		m.touch(v)
 		m.representDelays(v)
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -15,9 +16,9 @@ import (
 // feature.SyncPoints. A lost entry may have delivered any message up to them.
 type lossRow struct{ OwnAtLoss, PulledAtLoss uint64 }
 
-func (r *lossRow) code(c *rowCoder) {
-	c.u64(&r.OwnAtLoss)
-	c.u64(&r.PulledAtLoss)
+func (r *lossRow) code(c *codec.Coder) {
+	c.U64(&r.OwnAtLoss)
+	c.U64(&r.PulledAtLoss)
 }
 
 // Relaxes reports whether the group has the durability class "confirmed", and whether its next
@@ -49,7 +50,7 @@ func (m *Machine) applyPossibleLoss() {
 	}
 	for _, v := range m.vhosts {
 		if !v.suspended() { // a suspended vhost delivers nothing, and the entry that suspended it was synced
-			m.flagAfterLoss(v)
+			v.flagAfterLoss(&m.context)
 		}
 	}
 	for _, n := range m.nodes {
@@ -57,10 +58,10 @@ func (m *Machine) applyPossibleLoss() {
 	}
 }
 
-func (m *Machine) flagAfterLoss(v *vhost) {
-	if m.has(feature.SyncPoints) {
+func (v *vhost) flagAfterLoss(cx *context) {
+	if cx.has(feature.SyncPoints) {
 		for q := range v.queues.all() {
-			m.flagReserve(q)
+			q.flagReserve(cx)
 		}
 		return
 	}
@@ -68,7 +69,7 @@ func (m *Machine) flagAfterLoss(v *vhost) {
 	if v.pulls != nil {
 		v.PulledAtLoss = v.pulls.Pulled
 	}
-	m.touch(v)
+	cx.touch(v)
 }
 
 // redelivered reports whether a message may have been delivered before.

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -25,70 +26,70 @@ type reserveRow struct {
 	ReserveStamp int64  // of the last renewal
 }
 
-func (x *reserveRow) code(c *rowCoder) {
-	c.u32(&x.ReserveLeft)
-	c.u32(&x.ReserveSize)
-	c.i64(&x.ReserveStamp)
+func (x *reserveRow) code(c *codec.Coder) {
+	c.U32(&x.ReserveLeft)
+	c.U32(&x.ReserveSize)
+	c.I64(&x.ReserveStamp)
 }
 
 // drawReserve accounts for a message that has just left a queue. The caller touches the queue.
-func (m *Machine) drawReserve(q *queue, r *ready.Ref) {
-	if !m.has(feature.SyncPoints) {
+func (q *queue) drawReserve(cx *context, r *ready.Ref) {
+	if !cx.has(feature.SyncPoints) {
 		return
 	}
-	if !m.isFresh(q.vhost, r) { // a fresh message would be lost together with this entry
+	if !q.vhost.isFresh(cx, r) { // a fresh message would be lost together with this entry
 		if q.ReserveLeft == 0 {
-			m.renewReserve(q)
+			q.renewReserve(cx)
 		}
 		q.ReserveLeft--
 	}
 	// An empty queue needs no sync for a new reserve: no later message can survive without this entry.
-	if q.ready.len() == 0 {
+	if q.ready.Len() == 0 {
 		q.ReserveLeft = max(q.ReserveLeft, reserveMin)
 	}
 }
 
-func (m *Machine) renewReserve(q *queue) {
+func (q *queue) renewReserve(cx *context) {
 	size := q.ReserveSize / 2
-	if m.header.Stamp-q.ReserveStamp < reserveMillis {
+	if cx.header.Stamp-q.ReserveStamp < reserveMillis {
 		size = 2 * q.ReserveSize
 	}
 	size = min(max(size, reserveMin), reserveMax)
-	q.reserveRow = reserveRow{ReserveLeft: size, ReserveSize: size, ReserveStamp: m.header.Stamp}
-	if m.relaxed {
-		m.header.Overdrawn = true
-		m.touch(&m.header)
+	q.reserveRow = reserveRow{ReserveLeft: size, ReserveSize: size, ReserveStamp: cx.header.Stamp}
+	if cx.relaxed {
+		cx.header.Overdrawn = true
+		cx.touch(&cx.header)
 	}
 }
 
 // shrinkReserve reduces the reserve of a queue whose consumers have gone.
-func (m *Machine) shrinkReserve(q *queue) {
+func (q *queue) shrinkReserve(cx *context) {
 	if q.ReserveSize > reserveMin {
 		q.reserveRow = reserveRow{ReserveLeft: min(q.ReserveLeft, reserveMin)}
-		m.touch(q)
+		cx.touch(q)
 	}
 }
 
 // flagReserve flags the messages that a queue's reserve covers as redelivered. Lost entries can have
 // taken them from any lane.
-func (m *Machine) flagReserve(q *queue) {
-	m.steps += stepsVisit
+func (q *queue) flagReserve(cx *context) {
+	cx.steps += stepsVisit
 	if q.grouped() { // it needs no reserve
 		q.GroupsAtLoss = q.vhost.Messages
-		m.touch(q)
+		cx.touch(q)
 		return
 	}
-	if q.ReserveLeft > 0 && q.ready.len() > 0 {
+	if q.ReserveLeft > 0 && q.ready.Len() > 0 {
 		flag := func(r *ready.Ref) {
-			m.steps += stepsMark
-			m.fingerprint -= readyHash(q, r)
+			cx.steps += stepsMark
+			cx.fingerprint -= readyHash(q, r)
 			r.Flags |= flagRedelivered
-			m.fingerprint += readyHash(q, r)
+			cx.fingerprint += readyHash(q, r)
 		}
-		for i := range len(q.ready.more) + 1 {
-			q.ready.lane(i).ChangeFirst(int(q.ReserveLeft), flag)
+		for i := range q.ready.Count() {
+			q.ready.Lane(i).ChangeFirst(int(q.ReserveLeft), flag)
 		}
-		m.touch(q)
+		cx.touch(q)
 	}
-	m.shrinkReserve(q)
+	q.shrinkReserve(cx)
 }

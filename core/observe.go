@@ -173,10 +173,10 @@ func (m *Machine) Survey() {
 func (o *observation) survey(v *vhost, wants func(*queue, Incident) bool) {
 	for q := range v.queues.all() {
 		place := 0
-		q.ready.inOrder(func(r ready.Ref) {
+		q.ready.InOrder(func(r ready.Ref) {
 			place++
 			if wants(q, v.incidentOf(IncidentWaiting, &r)) {
-				o.explain(Actor{}, "waiting, position %d of %d%s%s", place, q.ready.len(), q.behindGroup(&r), q.obstacle())
+				o.explain(Actor{}, "waiting, position %d of %d%s%s", place, q.ready.Len(), q.behindGroup(&r), q.obstacle())
 			}
 		})
 	}
@@ -209,19 +209,6 @@ func (o *observation) survey(v *vhost, wants func(*queue, Incident) bool) {
 			}
 		}
 	})
-}
-
-// inOrder visits the ready messages in the order of delivery.
-func (l *lanes) inOrder(visit func(ready.Ref)) {
-	if l.more == nil {
-		l.zero.Each(visit)
-		return
-	}
-	for rest := *l; rest.used != [4]uint64{}; {
-		i := rest.highest()
-		rest.used[i>>6] &^= 1 << (i & 63)
-		l.lane(i).Each(visit)
-	}
 }
 
 // obstacle returns a remark on why a queue's ready messages wait, or "".

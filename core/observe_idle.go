@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
@@ -30,7 +31,7 @@ type Idle struct {
 
 // idleLane has waiting messages of one lane of a queue.
 type idleLane struct {
-	owner  chunkOwner // with the lane instead of a chunk
+	owner  codec.ChunkOwner // with the lane instead of a chunk
 	refs   []ready.Ref
 	chunks [][]byte // the keys of the rows that have refs; nil until a checkpoint has been searched
 }
@@ -67,7 +68,7 @@ func (m *Machine) Idle(from, to message.Loc, wanted func(message.Loc) bool) (x *
 		x.addRows(v, has)
 		v.sessions.each(func(s *session) { x.addFlights(s, has) })
 		for q := range v.queues.all() {
-			for lane := 0; q.ready.has(lane) && x.places < references; lane++ {
+			for lane := 0; q.ready.Has(lane) && x.places < references; lane++ {
 				x.addLane(q, lane, has)
 			}
 		}
@@ -81,9 +82,9 @@ func (m *Machine) Idle(from, to message.Loc, wanted func(message.Loc) bool) (x *
 func (x *Idle) addRows(v *vhost, has func(message.Loc) bool) {
 	add := func(o object, loc message.Loc) {
 		if has(loc) {
-			c := rowCoder{encoding: true}
+			c := codec.Coder{Encoding: true}
 			o.code(&c)
-			x.rows = append(x.rows, [2][]byte{o.key(nil), c.buf})
+			x.rows = append(x.rows, [2][]byte{o.key(nil), c.Buf})
 			x.places++
 		}
 	}
@@ -104,13 +105,13 @@ func (x *Idle) addFlights(s *session, has func(message.Loc) bool) {
 
 func (x *Idle) addLane(q *queue, lane int, has func(message.Loc) bool) {
 	var refs []ready.Ref
-	q.ready.lane(lane).Each(func(r ready.Ref) {
+	q.ready.Lane(lane).Each(func(r ready.Ref) {
 		if r.Flags&flagRedelivered == 0 && has(message.Loc(r.Loc)) {
 			refs = append(refs, r)
 		}
 	})
 	if len(refs) > 0 {
-		x.lanes = append(x.lanes, &idleLane{owner: chunkOwner{uint64(q.Vhost), uint64(q.ID), uint64(lane)}, refs: refs})
+		x.lanes = append(x.lanes, &idleLane{owner: codec.ChunkOwner{uint64(q.Vhost), uint64(q.ID), uint64(lane)}, refs: refs})
 		x.places += len(refs)
 	}
 }
@@ -122,7 +123,7 @@ func (x *Idle) Empty() bool { return x.places == 0 }
 func (x *Idle) Lasts(rows RowReader) bool {
 	for i := range x.vhosts {
 		var row vhostRow
-		if !rows.decode(keyOf(nil, tableVhost, uint64(x.vhosts[i].Vhost)), row.code) || row.hidden() != x.vhosts[i].hidden() {
+		if !rows.decode(codec.Key(nil, tableVhost, uint64(x.vhosts[i].Vhost)), row.code) || row.hidden() != x.vhosts[i].hidden() {
 			return false
 		}
 	}
@@ -142,18 +143,18 @@ func (rows RowReader) value(key []byte) (value []byte) {
 }
 
 // decode reads a row, and reports whether it exists and is intact.
-func (rows RowReader) decode(key []byte, code func(*rowCoder)) bool {
-	c := rowCoder{buf: rows.value(key)}
+func (rows RowReader) decode(key []byte, code func(*codec.Coder)) bool {
+	c := codec.Coder{Buf: rows.value(key)}
 	code(&c)
-	return c.err == nil
+	return c.Err == nil
 }
 
 func (f *idleFlight) lasts(rows RowReader) (found bool) {
-	rows(keyOf(nil, tableFlight, f.session, f.channel), func(_, value []byte) bool {
-		c := rowCoder{buf: value}
-		owner, records := c.flightChunk()
+	rows(codec.Key(nil, tableFlight, f.session, f.channel), func(_, value []byte) bool {
+		c := codec.Coder{Buf: value}
+		owner, records := c.FlightChunk()
 		at := f.tag - owner[2]
-		found = c.err == nil && at < uint64(len(records)) && records[at] == f.record
+		found = c.Err == nil && at < uint64(len(records)) && records[at] == f.record
 		return !found && owner[2] <= f.tag
 	})
 	return found
@@ -161,7 +162,7 @@ func (f *idleFlight) lasts(rows RowReader) (found bool) {
 
 func (l *idleLane) lasts(rows RowReader) bool {
 	var q queueRow
-	if !rows.decode(keyOf(nil, tableQueue, l.owner[0], l.owner[1]), q.code) {
+	if !rows.decode(codec.Key(nil, tableQueue, l.owner[0], l.owner[1]), q.code) {
 		return false
 	}
 	firsts := append([]uint64{q.First}, q.Firsts...)
@@ -174,7 +175,7 @@ func (l *idleLane) lasts(rows RowReader) bool {
 	rest := l.refs
 	for _, key := range l.chunks {
 		var refs []ready.Ref
-		if !rows.decode(key, func(c *rowCoder) { _, refs = c.readyChunk() }) {
+		if !rows.decode(key, func(c *codec.Coder) { _, refs = c.ReadyChunk() }) {
 			return false
 		}
 		for _, r := range refs {
@@ -195,13 +196,13 @@ func (l *idleLane) findChunks(rows RowReader) {
 		key    []byte
 	}
 	var starts []start
-	prefix := keyOf(nil, tableReady, l.owner[0], l.owner[1], l.owner[2]<<32)
+	prefix := codec.Key(nil, tableReady, l.owner[0], l.owner[1], l.owner[2]<<32)
 	rows(prefix[:len(prefix)-4], func(key, value []byte) bool {
-		c := rowCoder{buf: value}
-		var owner chunkOwner
+		c := codec.Coder{Buf: value}
+		var owner codec.ChunkOwner
 		var count, number uint64
-		owner.code(&c, &count)
-		c.u64(&number)
+		owner.Code(&c, &count)
+		c.U64(&number)
 		starts = append(starts, start{number, clone(key)})
 		return number <= l.refs[len(l.refs)-1].Number
 	})

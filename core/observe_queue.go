@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/understudy-mq/understudy/core/internal/annotation"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
@@ -32,11 +33,11 @@ func (m *Machine) ObservedCopy() (extra *Extra, lifetime int64) {
 	}
 	q := m.observer.queue
 	r := ready.Ref{Number: m.observer.incident.Number, Flags: flagSideData | flagNoted}
-	if x := m.extraOf(q, &r); x != nil && (x.Moved || x.Waited) {
+	if x := q.extraOf(&r); x != nil && (x.Moved || x.Waited) {
 		extra = x
 		extra.Acquired = 0
 	}
-	return extra, m.lifetimeOf(q, &r)
+	return extra, q.lifetimeOf(&r)
 }
 
 // flight reports an incident of a delivery.
@@ -92,16 +93,16 @@ func (o *observation) returned(h *channel, q *queue, r ledger.Record, cause Trou
 }
 
 // died reports a message that has expired or exceeded a limit.
-func (o *observation) died(q *queue, r ready.Ref, why reason) {
+func (o *observation) died(q *queue, r ready.Ref, why annotation.Reason) {
 	kind := IncidentDropped
-	if why == reasonExpired {
+	if why == annotation.Expired {
 		kind = IncidentExpired
 	}
 	switch {
-	case why == reasonRejected || !o.wants(q.vhost, q, q.vhost.incidentOf(kind, &r)):
-	case why == reasonMaxLength:
+	case why == annotation.Rejected || !o.wants(q.vhost, q, q.vhost.incidentOf(kind, &r)):
+	case why == annotation.MaxLength:
 		o.explain(Actor{}, "dropped by the length limit (%s)", q.lengthLimits())
-	case why == reasonDeliveryLimit:
+	case why == annotation.DeliveryLimit:
 		o.explain(Actor{}, "dropped by the delivery limit (%s)", q.settingText("delivery-limit", q.deliveryLimit()))
 	default:
 		o.explain(Actor{}, "expired (%s)", o.expiryText(q, &r))
@@ -115,10 +116,10 @@ func (o *observation) expiryText(q *queue, r *ready.Ref) string {
 		delete(o.expiries, key)
 		return text
 	}
-	if q.set.ttl == none {
+	if q.set.TTL == none {
 		return "by its own expiration, or a message-ttl that has since been removed"
 	}
-	return "by its own expiration, or " + q.settingText("message-ttl", q.set.ttl)
+	return "by its own expiration, or " + q.settingText("message-ttl", q.set.TTL)
 }
 
 // queued identifies a message in a queue.
@@ -135,8 +136,8 @@ const expiriesKept = 1 << 16
 func (o *observation) noteExpiry(q *queue, number uint64, own int64) {
 	switch key := (queued{q.Vhost, q.ID, number}); {
 	case len(o.expiries) >= expiriesKept:
-	case q.set.ttl != none && (own == none || q.set.ttl < own):
-		o.expiries[key] = q.settingText("message-ttl", q.set.ttl)
+	case q.set.TTL != none && (own == none || q.set.TTL < own):
+		o.expiries[key] = q.settingText("message-ttl", q.set.TTL)
 	case own != none:
 		o.expiries[key] = fmt.Sprintf("expiration %d, set by its publisher", own)
 	}
@@ -144,11 +145,11 @@ func (o *observation) noteExpiry(q *queue, number uint64, own int64) {
 
 func (q *queue) lengthLimits() string {
 	var list []string
-	if q.set.maxLength != none {
-		list = append(list, q.settingText("max-length", q.set.maxLength))
+	if q.set.MaxLength != none {
+		list = append(list, q.settingText("max-length", q.set.MaxLength))
 	}
-	if q.set.maxBytes != none {
-		list = append(list, q.settingText("max-length-bytes", q.set.maxBytes))
+	if q.set.MaxBytes != none {
+		list = append(list, q.settingText("max-length-bytes", q.set.MaxBytes))
 	}
 	return strings.Join(list, "; ")
 }
@@ -161,7 +162,7 @@ func (q *queue) settingText(key string, effective int64) string {
 		n, ok := message.Integer(value)
 		return n, ok && (n == effective || (strings.HasPrefix(key, "max-length") && q.vhost.share(n) == effective))
 	}
-	if n, ok := says(tableOf(q.Arguments), "x-"+key); ok {
+	if n, ok := says(message.TableOf(q.Arguments), "x-"+key); ok {
 		return fmt.Sprintf("x-%s %d, an argument of the queue", key, n)
 	}
 	if n, ok := says(q.policy.argumentTable(), key); ok {

@@ -115,7 +115,7 @@ func (v *vhost) bindingsText(exchange string) string {
 	for _, b := range x.from[:min(len(x.from), bindingsNamed)] {
 		text := fmt.Sprintf("'%s' to '%s'", b.Key, b.info(v).Destination)
 		if len(b.Arguments) > 0 {
-			text += fmt.Sprintf(" with %.100s", fmt.Sprint(tableOf(b.Arguments)))
+			text += fmt.Sprintf(" with %.100s", fmt.Sprint(message.TableOf(b.Arguments)))
 		}
 		list = append(list, text)
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
 )
 
 // This file explains the end of a session, which deletes its exclusive queues.
@@ -75,4 +76,25 @@ func (o *observation) expired(s *session) {
 // closed reports that an administrator or the broker closes a session, with the text for its client.
 func (o *observation) closed(s *session, text string) {
 	o.ending(s, Actor{}, "the session was closed ("+cmp.Or(text, "by the broker")+")")
+}
+
+// This file reports the incidents that only the messages of subscriber sessions have.
+
+// observeStopped reports a publish that ends before it is routed.
+func (m *Machine) observeStopped(h *channel, x *entry.Publish, loc message.Loc, kind IncidentKind, text string) {
+	if m.observer != nil {
+		m.observePublish(h, x, loc)
+		m.observer.routing(kind, h.session.vhost, nil, text)
+	}
+}
+
+func (x *storedMessage) incident(kind IncidentKind) Incident {
+	return Incident{Kind: kind, Content: Content{Number: heldBack | x.Version, Loc: x.Loc, Size: x.Size, Parts: x.Parts}}
+}
+
+// observeUnretained reports the end of a retained message. x may be nil.
+func (m *Machine) observeUnretained(x *storedMessage, kind IncidentKind, text string) {
+	if o := m.observer; o != nil && x != nil && o.wants(x.vhost, nil, x.incident(kind)) {
+		o.explain(Actor{}, "%s", text)
+	}
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -29,9 +31,9 @@ func (c *chosen) of(operator bool) **policy {
 // feature.StoredPolicyChoice on.
 type chosenRow struct{ Policy, OperatorPolicy string }
 
-func (c *chosenRow) code(coder *rowCoder) {
-	coder.str(&c.Policy)
-	coder.str(&c.OperatorPolicy)
+func (c *chosenRow) code(coder *codec.Coder) {
+	coder.Text(&c.Policy)
+	coder.Text(&c.OperatorPolicy)
 }
 
 // recordChosen stores the policies' names in a row, and reports whether that changed it.
@@ -61,28 +63,28 @@ func (v *vhost) rankingOf(operator bool) *ranking {
 // subject is a queue, exchange or vhost that policies are matched against.
 type subject struct {
 	name   string
-	target string     // the ApplyTo that names its kind
-	of     queueTypes // 0 if the subject is not a queue
+	target string         // the ApplyTo that names its kind
+	of     settings.Types // 0 if the subject is not a queue
 }
 
-func queueSubject(name string, of queueTypes) subject { return subject{name, of.target(), of} }
-func exchangeSubject(name string) subject             { return subject{name: name, target: "exchanges"} }
-func (v *vhost) subject() subject                     { return subject{name: v.Name, target: "vhost"} }
+func queueSubject(name string, of settings.Types) subject { return subject{name, of.Target(), of} }
+func exchangeSubject(name string) subject                 { return subject{name: name, target: "exchanges"} }
+func (v *vhost) subject() subject                         { return subject{name: v.Name, target: "vhost"} }
 
 func (q *queue) subject() subject {
 	switch {
-	case q.set.stream:
-		return queueSubject(q.Name, stream)
-	case q.set.quorum:
-		return queueSubject(q.Name, quorum)
+	case q.set.Stream:
+		return queueSubject(q.Name, settings.Stream)
+	case q.set.Quorum:
+		return queueSubject(q.Name, settings.Quorum)
 	}
-	return queueSubject(q.Name, classic)
+	return queueSubject(q.Name, settings.Classic)
 }
 
 // applies reports whether a policy can apply to a queue, exchange or vhost, ignoring its pattern.
 // It cannot if it has a key that the queue's type does not support.
 func (p *policy) applies(s subject, level uint64) bool {
-	if feature.PoliciesByQueueType.In(level) && p.unsupported&s.of != 0 {
+	if feature.PoliciesByQueueType.In(level) && p.parsed.Unsupported&s.of != 0 {
 		return false
 	}
 	if feature.DirectReplyQueues.In(level) && isReplies(s.name) {
@@ -105,7 +107,7 @@ func (v *vhost) matches(p *policy, s subject, limit int) (yes bool, steps int) {
 	if !p.applies(s, v.header.Level) {
 		return false, stepsVisit
 	}
-	if yes, steps = p.pattern.Evaluate(s.name, limit); p.pattern.GaveUp(steps) {
+	if yes, steps = p.parsed.Pattern.Evaluate(s.name, limit); p.parsed.Pattern.GaveUp(steps) {
 		v.noteLimit(&v.reached.PatternSteps, "policy", p.Name)
 	}
 	return yes, steps
@@ -190,11 +192,11 @@ type rollout struct {
 
 const allQueues = math.MaxUint32
 
-func (r *rollout) code(c *rowCoder) {
-	c.boolean(&r.Changing)
-	c.u32(&r.NextQueue)
-	c.str(&r.NextExchange)
-	c.u32(&r.NextRank)
+func (r *rollout) code(c *codec.Coder) {
+	c.Bool(&r.Changing)
+	c.U32(&r.NextQueue)
+	c.Text(&r.NextExchange)
+	c.U32(&r.NextRank)
 }
 
 func (r *rollout) passedQueue(id uint32) bool      { return id < r.NextQueue }
@@ -216,7 +218,7 @@ func (v *vhost) changeOf(cmd entry.Command) *policyChange {
 		name = x.Name
 	case *entry.PolicySet:
 		p, err := newPolicy(v.Vhost, x, v.header.Level)
-		if err != nil || p.level() > v.header.Level {
+		if err != nil || p.parsed.Level() > v.header.Level {
 			return nil
 		}
 		c.operator = x.Operator
@@ -311,12 +313,12 @@ func (m *Machine) rollOut(v *vhost) bool {
 			v.NextQueue = q.ID
 			v.NextRank = 0
 		}
-		changed, done := m.rematch(v, q.subject(), &q.chosen, begun)
+		changed, done := v.rematch(&m.context, q.subject(), &q.chosen, begun)
 		if !done {
 			return false
 		}
 		if changed {
-			timeout = min(timeout, m.reconfigure(q))
+			timeout = min(timeout, q.reconfigure(&m.context))
 			m.reportQueuePolicy(q)
 		}
 	}
@@ -330,7 +332,7 @@ func (m *Machine) rollOut(v *vhost) bool {
 			v.NextExchange = x.Name
 			v.NextRank = 0
 		}
-		changed, done := m.rematch(v, exchangeSubject(x.Name), &x.chosen, begun)
+		changed, done := v.rematch(&m.context, exchangeSubject(x.Name), &x.chosen, begun)
 		if !done {
 			return false
 		}
@@ -343,12 +345,12 @@ func (m *Machine) rollOut(v *vhost) bool {
 
 // rematch applies the policy change in progress to one queue or exchange. done is false if the work
 // budget ran out. begun is the step count at which this portion of the change started.
-func (m *Machine) rematch(v *vhost, s subject, c *chosen, begun int) (changed, done bool) {
+func (v *vhost) rematch(cx *context, s subject, c *chosen, begun int) (changed, done bool) {
 	change := v.change
-	spent := func() bool { return m.steps > begun && m.sliceSpent() }
+	spent := func() bool { return cx.steps > begun && cx.sliceSpent() }
 	matches := func(p *policy) bool {
 		yes, steps := v.matches(p, s, math.MaxInt)
-		m.steps += steps
+		cx.steps += steps
 		return yes
 	}
 	current := c.of(change.operator)
@@ -356,7 +358,7 @@ func (m *Machine) rematch(v *vhost, s subject, c *chosen, begun int) (changed, d
 		if spent() {
 			return false, false
 		}
-		m.steps += stepsVisit
+		cx.steps += stepsVisit
 		if p := change.next; p != nil && (*current == nil || byRank(p, *current) < 0) && matches(p) {
 			*current, changed = p, true
 		}
@@ -377,26 +379,26 @@ func (m *Machine) rematch(v *vhost, s subject, c *chosen, begun int) (changed, d
 
 // reconfigure applies a queue's changed policies at once. It returns the shortest acknowledgement
 // timeout that its deliveries in flight may now have.
-func (m *Machine) reconfigure(q *queue) (timeout int64) {
-	v, counted := q.vhost, q.set.maxBytes != none
-	m.steps += stepsObject + len(q.Arguments)
+func (q *queue) reconfigure(cx *context) (timeout int64) {
+	v, counted := q.vhost, q.set.MaxBytes != none
+	cx.steps += stepsObject + len(q.Arguments)
 	if v.recordChosen(&q.chosenRow, q.chosen) {
-		m.touch(q)
+		cx.touch(q)
 	}
 	if !v.configure(q) {
 		return consumerTimeout
 	}
-	if q.set.maxBytes != none && !counted && !m.has(feature.CheapByteLimit) {
-		m.steps += q.ready.len()
+	if q.set.MaxBytes != none && !counted && !cx.has(feature.CheapByteLimit) {
+		cx.steps += q.ready.Len()
 	}
-	m.use(q)
-	m.touch(q)
-	m.await(q)
+	q.use(cx)
+	cx.touch(q)
+	q.await(cx)
 	if q.stream != nil {
-		m.touch(q.stream)
+		cx.touch(q.stream)
 	}
 	if q.Unacked > 0 {
-		return m.header.timeoutOf(q, nil)
+		return cx.header.timeoutOf(q, nil)
 	}
 	return consumerTimeout
 }
@@ -417,7 +419,7 @@ func (m *Machine) matchAnew(v *vhost) {
 	timeout := int64(consumerTimeout)
 	for q := range v.queues.all() {
 		q.chosen, _ = v.choose(q.subject(), math.MaxInt)
-		timeout = min(timeout, m.reconfigure(q))
+		timeout = min(timeout, q.reconfigure(&m.context))
 	}
 	for _, x := range v.exchanges {
 		x.chosen, _ = v.choose(exchangeSubject(x.Name), math.MaxInt)
@@ -427,15 +429,15 @@ func (m *Machine) matchAnew(v *vhost) {
 }
 
 // recordAllChosen stores the names of their policies in the rows of a vhost's queues and exchanges.
-func (m *Machine) recordAllChosen(v *vhost) {
+func (v *vhost) recordAllChosen(cx *context) {
 	for q := range v.queues.all() {
 		if v.recordChosen(&q.chosenRow, q.chosen) {
-			m.touch(q)
+			cx.touch(q)
 		}
 	}
 	for _, x := range v.exchanges {
 		if v.recordChosen(&x.chosenRow, x.chosen) {
-			m.touch(x)
+			cx.touch(x)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package core
 
 import (
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/groupkey"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
@@ -26,7 +27,7 @@ type publication struct {
 	wait         int64          // the delay in milliseconds; valid only if held is not empty
 	parts        []message.Part // the earlier pieces of a large body; the publish owns their log references
 
-	ownKeys keyedMessage // see findKeys
+	ownKeys groupkey.Message // see findKeys
 
 	// The stage routePublish sets divisible if the publish goes through an exchange.
 	divisible bool // a task may enqueue the message in slices
@@ -90,7 +91,7 @@ func (m *Machine) admitPublish(h *channel, p *publication) (admitted bool) {
 		p.routes = p.routes[:0]
 	}
 	if h.session.repeats() {
-		p.routes = m.spareNewer(h.session, p.routes, p.body)
+		p.routes = h.session.spareNewer(&m.context, p.routes, p.body)
 	}
 	if p.key != nil {
 		p.routes = m.skipDuplicates(v, p.key, p.routes)
@@ -103,14 +104,14 @@ func (m *Machine) admitPublish(h *channel, p *publication) (admitted bool) {
 	p.partial = false
 	if full != nil && (!h.Confirm || p.cmd.Presettled || p.nackless(h)) {
 		rejects := func(q *queue) bool { return q.refuses(p.body) }
-		if missed = m.splitOffFull(v, &p.destinations, rejects); missed != nil {
+		if missed = v.splitOffFull(&m.context, &p.destinations, rejects); missed != nil {
 			full = nil
 			p.partial = p.nackless(h)
 		}
 	}
 	if p.marked && m.halts(h, p, full) {
 		countRefusal(h, p)
-		m.live.removeParts(p.parts)
+		m.live.RemoveParts(p.parts)
 		return false
 	}
 	if p.key != nil && full == nil {
@@ -118,11 +119,11 @@ func (m *Machine) admitPublish(h *channel, p *publication) (admitted bool) {
 	}
 	p.traced = nil
 	if len(p.cmd.Trace) > 0 {
-		p.traced = m.tracingOf(v, &p.cmd, len(p.held) > 0)
+		p.traced = v.tracingOf(&p.cmd, len(p.held) > 0)
 	}
 	if missed != nil {
-		m.noteFullQueue(h.session)
-		m.turnAwayCopy(v, missed, p.loc, uint32(len(p.cmd.Record)), &p.messageMeta, m.sideDataOf(v, p))
+		h.session.noteFullQueue(&m.context)
+		m.turnAwayCopy(v, missed, p.loc, uint32(len(p.cmd.Record)), &p.messageMeta, p.sideData(&m.context, v))
 	}
 	if full != nil {
 		m.rejectPublish(h, p, full)
@@ -133,12 +134,12 @@ func (m *Machine) admitPublish(h *channel, p *publication) (admitted bool) {
 // rejectPublish nacks a message because the queue full has no room for it.
 func (m *Machine) rejectPublish(h *channel, p *publication, full *queue) {
 	v := h.session.vhost
-	with := m.sideDataOf(v, p)
-	r := m.numberPublish(v, p)
+	with := p.sideData(&m.context, v)
+	r := v.numberPublish(&m.context, p)
 	countRefusal(h, p)
 	m.turnAway(v, p.routes, r, &p.messageMeta, with)
-	m.noteFullQueue(h.session)
-	m.confirm(h, EffectNacked, full.Name)
+	h.session.noteFullQueue(&m.context)
+	h.confirm(&m.context, EffectNacked, full.Name)
 	p.routes = p.routes[:0]
 	if p.traced != nil {
 		m.published(h, p, r.Number, TroubleQueueFull)
@@ -154,25 +155,25 @@ func (m *Machine) enqueuePublish(h *channel, p *publication) (number uint64, cau
 		m.delay(s, exchange, p)
 	}
 	if len(p.held) > 0 && len(p.routes) == 0 {
-		m.live.removeParts(p.parts)
+		m.live.RemoveParts(p.parts)
 		m.rememberPublish(s, p)
 		return 0, ""
 	}
 	var with *sideData
 	if len(p.parts) > 0 || p.traced != nil || v.deadLettering > 0 { // most messages skip this call
-		with = new(m.sideDataOf(v, p))
+		with = new(p.sideData(&m.context, v))
 	}
-	r := m.numberPublish(v, p)
+	r := v.numberPublish(&m.context, p)
 	switch {
-	case len(p.routes) > 1 && m.needsFanOut(v, p):
+	case len(p.routes) > 1 && v.needsFanOut(&m.context, p):
 		m.fanOutLater(v, p, r, with)
 	case len(p.routes) > 0:
 		m.enqueueAll(v, p.routes, r, &p.messageMeta, with)
 		if r.Number%slowDownEvery == 0 {
-			m.slowDown(s)
+			s.slowDown(&m.context)
 		}
 	case p.key.absorbed():
-		m.live.removeParts(p.parts)
+		m.live.RemoveParts(p.parts)
 	default:
 		return r.Number, m.unroutable(h, p, &r)
 	}
@@ -180,28 +181,28 @@ func (m *Machine) enqueuePublish(h *channel, p *publication) (number uint64, cau
 	return r.Number, ""
 }
 
-// sideDataOf returns the input for the optional rows of a published message.
-func (m *Machine) sideDataOf(v *vhost, p *publication) sideData {
+// sideData returns the input for the optional rows of a published message.
+func (p *publication) sideData(cx *context, v *vhost) sideData {
 	with := sideData{parts: p.parts, tracing: p.traced}
-	if m.needsAnnotations(v, p) {
-		with.annotations = m.newAnnotations(v, p, false)
+	if p.needsAnnotations(cx, v) {
+		with.annotations = p.newAnnotations(cx, v, false)
 	}
 	return with
 }
 
 // numberPublish gives a published message the next number of its vhost.
-func (m *Machine) numberPublish(v *vhost, p *publication) ready.Ref {
-	m.freshen(v)
+func (v *vhost) numberPublish(cx *context, p *publication) ready.Ref {
+	v.freshen(cx)
 	v.Messages++
-	m.touchInline(v, &v.meta)
+	cx.touchInline(v, &v.meta)
 	return ready.Ref{Number: v.Messages, Loc: uint64(p.loc), Size: uint32(len(p.cmd.Record))}
 }
 
 // confirmPublish is the last stage. It confirms the publish, and reports it if it is traced.
 func (m *Machine) confirmPublish(h *channel, p *publication, number uint64, cause Trouble) {
 	if p.partial {
-		m.confirm(h, EffectNacked, NackPartial)
-	} else if e := m.confirm(h, EffectConfirmed, ""); e != nil {
+		h.confirm(&m.context, EffectNacked, NackPartial)
+	} else if e := h.confirm(&m.context, EffectConfirmed, ""); e != nil {
 		e.Messages = h.session.vhost.backlogAhead(p)
 	}
 	if p.traced != nil {
@@ -221,7 +222,7 @@ func (v *vhost) backlogAhead(p *publication) uint32 {
 		return 0
 	}
 	q := v.queueByID(p.routes[0])
-	if n := uint64(q.ready.len()); n > 1 && q.consumers.len() > 0 && !q.Paused && (!q.grouped() || q.groups.HasFree()) {
+	if n := uint64(q.ready.Len()); n > 1 && q.consumers.len() > 0 && !q.Paused && (!q.grouped() || q.groups.HasFree()) {
 		return uint32(max(n-1, (q.bytes-min(p.record.BodySize, q.bytes))/backlogUnit))
 	}
 	return 0
@@ -233,26 +234,26 @@ func (m *Machine) enqueueAll(v *vhost, routes []uint32, r ready.Ref, x *messageM
 		m.putSideData(v, &r, len(routes), *with)
 	}
 	for _, id := range routes {
-		m.live.add(r.Loc, r.Size)
+		m.live.Add(r.Loc, r.Size)
 		m.enter(v.queueByID(id), r, x)
 	}
 }
 
 // unroutable drops a message without a queue, or returns it to its publisher if it is mandatory.
 func (m *Machine) unroutable(h *channel, p *publication, r *ready.Ref) (cause Trouble) {
-	returned := m.returnable(p)
+	returned := p.returnable(&m.context)
 	if m.observer != nil {
 		m.observer.unroutable(h.session.vhost, string(p.record.Exchange), returned)
 	}
 	h.session.vhost.countUnroutable(p, returned)
-	m.noteUnroutable(h.session, p)
+	h.session.noteUnroutable(&m.context, p)
 	if !returned {
 		h.session.counters().Dropped++
 	} else {
 		cause = TroubleNoRoute
-		m.giveReturn(h, Content{Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Record: p.cmd.Record}, p.parts)
+		h.giveReturn(&m.context, Content{Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Record: p.cmd.Record}, p.parts)
 	}
-	m.live.removeParts(p.parts)
+	m.live.RemoveParts(p.parts)
 	return cause
 }
 
@@ -264,39 +265,22 @@ func (p *publication) hasNoDestination() bool {
 
 // returnable reports whether a message goes back to its publisher if it reaches no queue. A direct
 // reply never does.
-func (m *Machine) returnable(p *publication) bool { return p.cmd.Mandatory && !m.toReplies(&p.record) }
+func (p *publication) returnable(cx *context) bool {
+	return p.cmd.Mandatory && !cx.toReplies(&p.record)
+}
 
 // giveReturn returns a mandatory message to its publisher.
-func (m *Machine) giveReturn(h *channel, c Content, parts []message.Part) {
+func (h *channel) giveReturn(cx *context, c Content, parts []message.Part) {
 	h.session.counters().Returned++
 	if h.session.repeats() { // the application has had no return, or cannot take one any more
-		m.diverge(h.session, "a mandatory message is unroutable")
+		h.session.diverge(cx, "a mandatory message is unroutable")
 		return
 	}
-	if e := m.emit(h.session, EffectReturned, h.Number); e != nil {
+	if e := h.session.emit(cx, EffectReturned, h.Number); e != nil {
 		e.Command = entry.KindPublish
 		e.Code = CodeNoRoute
 		e.Text = "NO_ROUTE"
 		e.Content = c
 		e.Parts = parts
 	}
-}
-
-// enqueue adds a new or requeued message to the ready messages of a queue.
-func (m *Machine) enqueue(q *queue, r ready.Ref) {
-	q.ready.push(&m.queuePool, r)
-	q.vhost.ready++
-	m.steps += stepsCopy
-	m.fingerprint += readyHash(q, &r)
-	q.bytes += q.vhost.sizeOf(&r)
-	if q.vhost.isPulled(&r) {
-		q.pulled++
-	} else {
-		q.bodies += q.bodyOf(&r)
-	}
-	if q.grouped() {
-		m.enterGroup(q, &r)
-	}
-	m.touchInline(q, &q.meta)
-	m.wait(q)
 }

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
@@ -28,19 +29,19 @@ const routeBytes = 4
 const fanOutSlicesMax = 64
 
 func (f *fanOut) encode() []byte {
-	c := rowCoder{encoding: true}
-	c.bytes(&f.Record)
+	c := codec.Coder{Encoding: true}
+	c.Bytes(&f.Record)
 	f.tracing.code(&c)
-	return append(c.buf, f.Routes...)
+	return append(c.Buf, f.Routes...)
 }
 
 // decodeFanOut decodes a task's Command without copying it, and parses its message into p.
 func decodeFanOut(x *deferredRow, p *publication) (f fanOut, ok bool) {
-	c := rowCoder{buf: x.Command}
-	f.Record = c.view()
+	c := codec.Coder{Buf: x.Command}
+	f.Record = c.View()
 	f.tracing.code(&c)
-	f.Routes = c.buf
-	if c.err != nil || x.Cursor > uint64(f.queues()) || message.ParseRecord(f.Record, &p.record) != nil {
+	f.Routes = c.Buf
+	if c.Err != nil || x.Cursor > uint64(f.queues()) || message.ParseRecord(f.Record, &p.record) != nil {
 		return f, false
 	}
 	p.cmd.Record = f.Record
@@ -66,16 +67,16 @@ func (f *fanOut) queue(v *vhost, i uint64) *queue {
 // mayFanOut reports whether a task may enqueue a publish that has just been routed, and that exceeds
 // the work limit. Routing is not sliced, nor are the copies for streams, or a rejection by the queues
 // that are full.
-func (m *Machine) mayFanOut(v *vhost, p *publication) bool {
+func (v *vhost) mayFanOut(cx *context, p *publication) bool {
 	_, routed := v.router.Steps()
-	unslicedFits := v.copySteps(v.rejecting+v.streams) <= m.budget.message
-	return p.divisible && routed && len(v.router.Held()) == 0 && unslicedFits && m.has(feature.SlicedFanOut)
+	unslicedFits := v.copySteps(v.rejecting+v.streams) <= cx.budget.message
+	return p.divisible && routed && len(v.router.Held()) == 0 && unslicedFits && cx.has(feature.SlicedFanOut)
 }
 
 // needsFanOut reports whether an admitted publish is left to a task.
-func (m *Machine) needsFanOut(v *vhost, p *publication) bool {
-	tooLarge := m.steps+v.copySteps(weighCopies(len(p.routes), p.due)) > m.budget.teardown
-	return tooLarge && p.divisible && len(p.held) == 0 && m.has(feature.SlicedFanOut)
+func (v *vhost) needsFanOut(cx *context, p *publication) bool {
+	tooLarge := cx.steps+v.copySteps(weighCopies(len(p.routes), p.due)) > cx.budget.teardown
+	return tooLarge && p.divisible && len(p.held) == 0 && cx.has(feature.SlicedFanOut)
 }
 
 // fanOutLater adds the task that enqueues a publish. Streams get the message r at once, because the
@@ -95,7 +96,7 @@ func (m *Machine) fanOutLater(v *vhost, p *publication, r ready.Ref, with *sideD
 		}
 	}
 	if len(streams) > 0 {
-		m.live.addParts(p.parts)
+		m.live.AddParts(p.parts)
 		m.enqueueAll(v, streams, r, &p.messageMeta, with)
 	}
 	m.deferCommand(v, deferredRow{
@@ -120,9 +121,9 @@ func (m *Machine) fanOutSlice(x *deferredCommand) (done bool) {
 		}
 	}
 	if len(p.routes) > 0 {
-		m.live.addParts(p.parts)
-		with := m.sideDataOf(v, p)
-		m.enqueueAll(v, p.routes, m.numberPublish(v, p), &p.messageMeta, &with)
+		m.live.AddParts(p.parts)
+		with := p.sideData(&m.context, v)
+		m.enqueueAll(v, p.routes, v.numberPublish(&m.context, p), &p.messageMeta, &with)
 	}
 	return x.Cursor == end
 }

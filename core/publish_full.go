@@ -1,9 +1,13 @@
 package core
 
 import (
+	"fmt"
 	"slices"
 
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/annotation"
 	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -44,28 +48,28 @@ func (m *Machine) turnAway(v *vhost, routes []uint32, r ready.Ref, x *messageMet
 		if m.observer != nil {
 			m.observer.turnedAway(q)
 		}
-		if q.set.overflow == rejectPublishDLX && q.set.deadLetters {
+		if q.set.Overflow == settings.RejectPublishDLX && q.set.DeadLetters {
 			deadLettering = append(deadLettering, id)
 		}
 	}
 	if len(deadLettering) == 0 {
-		m.live.removeParts(with.parts)
+		m.live.RemoveParts(with.parts)
 		return
 	}
 	m.putSideData(v, &r, len(deadLettering), with)
 	for _, id := range deadLettering {
-		m.live.add(r.Loc, r.Size)
-		m.deadLetter(v.queueByID(id), &r, reasonMaxLength)
+		m.live.Add(r.Loc, r.Size)
+		m.deadLetter(v.queueByID(id), &r, annotation.MaxLength)
 	}
 }
 
 // splitOffFull removes the queues that reject a message from its destinations, and returns them. It
 // returns nil and changes nothing if no destination would be left.
-func (m *Machine) splitOffFull(v *vhost, to *destinations, rejects func(*queue) bool) (full []uint32) {
-	if v.rejecting == 0 || !m.has(feature.SparedSiblings) {
+func (v *vhost) splitOffFull(cx *context, to *destinations, rejects func(*queue) bool) (full []uint32) {
+	if v.rejecting == 0 || !cx.has(feature.SparedSiblings) {
 		return nil
 	}
-	m.steps += len(to.routes) * stepsVisit
+	cx.steps += len(to.routes) * stepsVisit
 	refuses := func(id uint32) bool { return rejects(v.queueByID(id)) }
 	for _, id := range to.routes {
 		if refuses(id) {
@@ -82,9 +86,31 @@ func (m *Machine) splitOffFull(v *vhost, to *destinations, rejects func(*queue) 
 // turnAwayCopy is turnAway for a message that other queues take. The rejected copy is a message of its
 // own, and shares the content.
 func (m *Machine) turnAwayCopy(v *vhost, full []uint32, loc message.Loc, size uint32, x *messageMeta, with sideData) {
-	m.freshen(v)
+	v.freshen(&m.context)
 	v.Messages++
 	m.touch(v)
-	m.live.addParts(with.parts)
+	m.live.AddParts(with.parts)
 	m.turnAway(v, full, ready.Ref{Number: v.Messages, Loc: uint64(loc), Size: size}, x, with)
+}
+
+// halts fails the channel of an ordered publish that would be nacked or returned, so that no later
+// publish overtakes it, and reports whether it did. full is the queue that has no room, if any. The
+// message is not dead-lettered, because its publisher sends it again.
+func (m *Machine) halts(h *channel, p *publication, full *queue) bool {
+	if !p.cmd.Ordered() || !m.has(feature.OrderedPublishes) {
+		return false
+	}
+	switch v := h.session.vhost; {
+	case full != nil && full.set.MaxBytes > 0 && p.body > uint64(full.set.MaxBytes):
+		m.refuse(h, entry.KindPublish, CodeContentTooLarge,
+			fmt.Sprintf("the body has %d bytes, and %s holds at most %d", p.body, v.named("queue", full.Name), full.set.MaxBytes))
+	case full != nil:
+		m.refuse(h, entry.KindPublish, CodeResourceLocked, v.named("queue", full.Name)+" is full")
+	case p.hasNoDestination() && p.returnable(&m.context):
+		m.refuse(h, entry.KindPublish, CodeNoRoute,
+			fmt.Sprintf("no queue for exchange '%s' and key '%s'", p.record.Exchange, p.record.RoutingKey))
+	default:
+		return false
+	}
+	return true
 }

@@ -23,25 +23,25 @@ func (m *Machine) applyPiece(x *entry.Fragment, loc message.Loc) {
 	}
 	p := message.Part{Loc: loc, Size: uint32(len(x.Piece))}
 	h.Parts = append(h.Parts, p)
-	m.live.add(uint64(p.Loc), p.Size)
+	m.live.Add(uint64(p.Loc), p.Size)
 	m.touch(h)
 }
 
 // takeParts removes the parts of a large message that a channel has collected. The caller takes
 // over their references to the log.
-func (m *Machine) takeParts(h *channel) []message.Part {
+func (h *channel) takeParts(cx *context) []message.Part {
 	parts := h.Parts
 	h.Parts = nil
 	h.PartBytes = 0
 	h.KeptParts = 0
-	m.touch(h)
+	cx.touch(h)
 	return parts
 }
 
 // dropParts releases the pieces of a message that will not be completed.
-func (m *Machine) dropParts(h *channel) {
+func (h *channel) dropParts(cx *context) {
 	if len(h.Parts) > 0 {
-		m.live.removeParts(m.takeParts(h))
+		cx.live.RemoveParts(h.takeParts(cx))
 	}
 }
 
@@ -53,12 +53,12 @@ func (m *Machine) applyKeepPieces(x *entry.KeepPieces) {
 }
 
 // dropResentParts releases the pieces that the client of an exact session sends again after a resume.
-func (m *Machine) dropResentParts(h *channel) {
+func (h *channel) dropResentParts(cx *context) {
 	if h.KeptParts == 0 {
-		m.dropParts(h)
+		h.dropParts(cx)
 		return
 	}
-	m.live.removeParts(h.Parts[h.KeptParts:])
+	cx.live.RemoveParts(h.Parts[h.KeptParts:])
 	h.Parts = h.Parts[:h.KeptParts]
 	h.PartBytes = uint64(partsBytes(h.Parts))
 }

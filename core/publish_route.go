@@ -2,6 +2,7 @@ package core
 
 import (
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/route"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -24,7 +25,7 @@ func (m *Machine) routePublish(h *channel, p *publication) (ok bool) {
 	if len(v.groupSources) > 0 {
 		p.findKeys()
 	}
-	p.topic = m.routedTopic(h.session, &p.record)
+	p.topic = h.session.routedTopic(&m.context, &p.record)
 	p.held = nil
 	if len(p.cmd.Queue) > 0 {
 		routeToQueue(h, p)
@@ -38,7 +39,7 @@ func (m *Machine) routePublish(h *channel, p *publication) (ok bool) {
 	}
 	p.parts = nil
 	if p.cmd.Fragmented {
-		p.parts = m.takeParts(h)
+		p.parts = h.takeParts(&m.context)
 	}
 	if v.taps > 0 {
 		m.tapPublish(h, p)
@@ -61,9 +62,9 @@ func (m *Machine) routeThroughExchange(h *channel, p *publication) (code Code, t
 	s := h.session
 	p.divisible = p.key == nil && !h.Tx
 	if p.key == nil {
-		code, text = m.route(s.vhost, p, s.reports())
+		code, text = s.vhost.route(&m.context, p, s.reports())
 	} else {
-		code, text = m.routeKeyed(h, p)
+		code, text = h.routeKeyed(&m.context, p)
 	}
 	if code == CodeOK && (s.Barred != 0 || s.reports()) {
 		code, text = m.confinePublish(s, p)
@@ -72,41 +73,41 @@ func (m *Machine) routeThroughExchange(h *channel, p *publication) (code Code, t
 		return code, text
 	}
 	if s.vhost.noLocal > 0 {
-		p.routes = m.skipLocal(s, p.routes, p.record.RoutingKey, p.topic)
+		p.routes = s.skipLocal(&m.context, p.routes, p.record.RoutingKey, p.topic)
 	}
 	countPublish(h, p)
 	if s.vhost.delaying > 0 {
-		p.held, p.wait = m.heldBack(s.vhost, p)
+		p.held, p.wait = s.vhost.heldBack(p)
 	}
 	return CodeOK, ""
 }
 
 // route sets p.routes to the queues of a publish, or returns a refusal. If own is set, the
 // publisher is the broker, which may use internal exchanges.
-func (m *Machine) route(v *vhost, p *publication, own bool) (Code, string) {
+func (v *vhost) route(cx *context, p *publication, own bool) (Code, string) {
 	code, text := v.checkPublish(p.record.Exchange)
-	if code != CodeOK && (code != CodeAccessRefused || !own || !m.has(feature.BrokerReports)) {
+	if code != CodeOK && (code != CodeAccessRefused || !own || !cx.has(feature.BrokerReports)) {
 		return code, text
 	}
-	if own && m.has(feature.ProtectedReports) {
+	if own && cx.has(feature.ProtectedReports) {
 		v.router.Restrict(uint8(Builtin(p.record.Exchange).Reports))
 		defer v.router.Restrict(0)
 	}
-	if len(v.filters) > 0 && p.divisible && m.has(feature.SlicedFanOut) {
-		v.router.Limit(m.budget.message + v.fleetSteps())
-		defer v.router.Limit(m.budget.message)
+	if len(v.filters) > 0 && p.divisible && cx.has(feature.SlicedFanOut) {
+		v.router.Limit(cx.budget.message + v.fleetSteps())
+		defer v.router.Limit(cx.budget.message)
 	}
 	v.router.Seed(v.Messages)
 	if p.topic != "" {
 		v.routeTopic(p)
-	} else if !mayHaveCopies(p.record.Properties) {
+	} else if !route.MayHaveCopies(p.record.Properties) {
 		p.routes = v.router.Route(p.record.Exchange, p.record.RoutingKey, p.fieldsFor(v), p.routes[:0])
-	} else if code, text := m.routeCopies(v, p); code != CodeOK {
+	} else if code, text := v.routeCopies(cx, p); code != CodeOK {
 		return code, text
 	}
-	if !m.routed(v, weighCopies(len(p.routes), p.due), len(p.record.Properties)) && !m.mayFanOut(v, p) {
-		m.work.Refused++
-		return CodePreconditionFailed, m.tooMuchRouting(v, string(p.record.Exchange))
+	if !v.routed(cx, weighCopies(len(p.routes), p.due), len(p.record.Properties)) && !v.mayFanOut(cx, p) {
+		cx.work.Refused++
+		return CodePreconditionFailed, cx.tooMuchRouting(v, string(p.record.Exchange))
 	}
 	return CodeOK, ""
 }

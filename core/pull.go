@@ -2,7 +2,10 @@ package core
 
 import (
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/arrival"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
@@ -15,7 +18,7 @@ import (
 // are therefore delivered before the fragment's own of the same priority, in their order of
 // arrival.
 
-const tablePulls table = 50
+const tablePulls codec.Table = 50
 
 // The limits of the messages in transit from one fragment to another. The last message may take the
 // total beyond the byte limit.
@@ -30,7 +33,7 @@ type pullsRow struct {
 	Peers  []peerRow // by fragment
 	// The arrival times of the fragment's own messages and of pulled ones. Apply does not read them,
 	// so they are stored but not hashed.
-	OwnTimes, PulledTimes arrivals
+	OwnTimes, PulledTimes arrival.Times
 }
 
 // peerRow records how far a fragment has sent messages to, and received them from, one other
@@ -50,26 +53,26 @@ type pulls struct {
 	stocked  []*queue     // the queues with ready messages, unordered
 }
 
-func (p *pulls) key(dst []byte) []byte { return keyOf(dst, tablePulls, uint64(p.Vhost)) }
+func (p *pulls) key(dst []byte) []byte { return codec.Key(dst, tablePulls, uint64(p.Vhost)) }
 
-func (p *pullsRow) code(c *rowCoder) {
-	c.u32(&p.Vhost)
-	c.u64(&p.Pulled)
+func (p *pullsRow) code(c *codec.Coder) {
+	c.U32(&p.Vhost)
+	c.U64(&p.Pulled)
 	n := uint64(len(p.Peers))
-	c.count(&n)
-	if !c.encoding {
+	c.Count(&n)
+	if !c.Encoding {
 		p.Peers = make([]peerRow, n)
 	}
 	for i := range p.Peers {
 		x := &p.Peers[i]
-		c.u64(&x.Offers)
-		c.u64(&x.Received)
-		c.u64(&x.PartsOf)
-		c.parts(&x.Parts)
+		c.U64(&x.Offers)
+		c.U64(&x.Received)
+		c.U64(&x.PartsOf)
+		c.Parts(&x.Parts)
 	}
-	if !c.hashing {
-		p.OwnTimes.code(c)
-		p.PulledTimes.code(c)
+	if !c.Hashing {
+		p.OwnTimes.Code(c)
+		p.PulledTimes.Code(c)
 	}
 }
 
@@ -85,9 +88,9 @@ type transit struct {
 	RemoteQueue uint32 // the queue's id there
 }
 
-func (t *transit) code(c *rowCoder) {
-	c.u64(&t.To)
-	c.u32(&t.RemoteQueue)
+func (t *transit) code(c *codec.Coder) {
+	c.U64(&t.To)
+	c.U32(&t.RemoteQueue)
 }
 
 // inTransit returns 1 for a message on its way to another fragment, and otherwise 0.
@@ -104,31 +107,31 @@ func (v *vhost) openPulls() {
 
 // beginPulls sets up a new fragment's two ranges of message numbers: for pulled messages, and for
 // its own.
-func (m *Machine) beginPulls(v *vhost) {
+func (v *vhost) beginPulls(cx *context) {
 	if v.pulls != nil {
 		v.pulls.Pulled = v.Messages
 		v.Messages += ready.High
-		m.touch(v.pulls)
+		cx.touch(v.pulls)
 	}
 }
 
 // endPulls deletes a fragment's record of transfers to and from other fragments, once its messages
 // are gone.
-func (m *Machine) endPulls(v *vhost) {
+func (v *vhost) endPulls(cx *context) {
 	if p := v.pulls; p != nil {
-		p.visit(func(loc message.Loc, size uint32) { m.live.remove(uint64(loc), size) })
+		p.visit(func(loc message.Loc, size uint32) { cx.live.Remove(uint64(loc), size) })
 		p.gone = true
-		m.touch(p)
+		cx.touch(p)
 	}
 }
 
-func (m *Machine) loadPulls(c *rowCoder) {
+func (m *Machine) loadPulls(c *codec.Coder) {
 	var row pullsRow
 	row.code(c)
 	switch v := m.vhostOf(c, row.Vhost); {
 	case v == nil:
 	case v.pulls == nil || len(row.Peers) != len(v.pulls.Peers):
-		c.fail("the state of pulls does not match the vhost's fragments")
+		c.Fail("the state of pulls does not match the vhost's fragments")
 	default:
 		v.pulls.pullsRow = row
 		v.pulls.stored = true
@@ -192,7 +195,7 @@ func (m *Machine) releasePulled(v *vhost, peer int, received uint64) {
 	list := &v.pulls.outgoing[peer]
 	for len(*list) > 0 && (*list)[0].ID <= received {
 		x := (*list)[0]
-		m.endDelay(x)
+		x.end(&m.context)
 		r := x.ref()
 		m.dispose(v, v.queue[x.Queue], &r)
 		(*list)[0], *list = nil, (*list)[1:]
@@ -212,10 +215,10 @@ func (m *Machine) offer(q *queue, to uint64, w entry.Want, limit int) (bytes int
 	if !w.Again && q.served() {
 		cursor = pastPulled
 	}
-	for _, r := range q.ready.after(cursor, int(w.Count)) {
-		q.ready.take(&m.queuePool, r.Number)
-		m.taken(q, &r)
-		m.steps += len(q.ready.more)
+	for _, r := range q.ready.After(cursor.Last, int(w.Count)) {
+		q.ready.Take(&m.queuePool, r.Number)
+		q.taken(&m.context, &r)
+		m.steps += q.ready.Count() - 1
 		m.addDelay(q.vhost, delayedRow{Queue: q.ID, Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Flags: r.Flags,
 			transit: transit{To: to, RemoteQueue: w.Destination}})
 		bytes += int(q.vhost.sizeOf(&r)) + q.vhost.historyBytes(r.Number)
@@ -223,14 +226,14 @@ func (m *Machine) offer(q *queue, to uint64, w entry.Want, limit int) (bytes int
 			break
 		}
 	}
-	m.wait(q) // the messages after expired ones may now be deliverable
+	q.wait(&m.context) // the messages after expired ones may now be deliverable
 	return bytes
 }
 
 // pastPulled is a position in a queue that skips the messages that came from other fragments, in
 // every priority.
 var pastPulled = func() (c entry.Cursor) {
-	for lane := range priorityMax + 1 {
+	for lane := range settings.PriorityMax + 1 {
 		c.Advance(lane, ready.High)
 	}
 	return c
@@ -249,7 +252,7 @@ func (m *Machine) expected(x *entry.Pulled) (*vhost, *peerRow) {
 	from := &v.pulls.Peers[peer]
 	m.touch(v.pulls)
 	if from.PartsOf != x.Sequence { // drop the parts of a message that the origin has lost
-		m.live.removeParts(from.Parts)
+		m.live.RemoveParts(from.Parts)
 		from.PartsOf = x.Sequence
 		from.Parts = nil
 	}
@@ -261,7 +264,7 @@ func (m *Machine) expected(x *entry.Pulled) (*vhost, *peerRow) {
 func (m *Machine) applyPullPart(x *entry.PullPart, loc message.Loc) {
 	if _, from := m.expected(&x.Pulled); from != nil && int(x.Index) == len(from.Parts) {
 		from.Parts = append(from.Parts, message.Part{Loc: loc, Size: uint32(len(x.Piece))})
-		m.live.add(uint64(loc), uint32(len(x.Piece)))
+		m.live.Add(uint64(loc), uint32(len(x.Piece)))
 	}
 }
 
@@ -282,55 +285,63 @@ func (m *Machine) applyPullAccept(x *entry.PullAccept, loc message.Loc) {
 		if m.observer != nil {
 			m.observer.pulled(m.group, v, nil, x, Content{Loc: loc, Size: uint32(len(x.Record)), Parts: parts})
 		}
-		m.live.removeParts(parts)
+		m.live.RemoveParts(parts)
 		return
 	}
 	v.pulls.Pulled++
-	v.pulls.PulledTimes.note(v.pulls.Pulled, m.header.Stamp)
+	v.pulls.PulledTimes.Note(v.pulls.Pulled, m.header.Stamp)
 	r := ready.Ref{Number: v.pulls.Pulled, Loc: uint64(loc), Size: uint32(len(x.Record))}
 	if m.observer != nil {
 		m.observer.pulled(m.group, v, q, x, Content{Loc: loc, Size: r.Size, Parts: parts})
 	}
-	m.live.add(r.Loc, r.Size)
+	m.live.Add(r.Loc, r.Size)
 	m.steps += stepsDecode + len(x.History)
 	m.restore(q, &r, &h, parts)
-	if h.Expires != 0 || q.set.maxBytes != none {
+	if h.Expires != 0 || q.set.MaxBytes != none {
 		note := ready.Note{Number: r.Number, Expires: h.Expires, Body: uint64(r.Size)}
 		var record message.Record
 		if message.ParseRecord(x.Record, &record) == nil {
 			note.Body = record.BodySize
 		}
-		m.addNote(q, &r, note)
+		q.addNote(&m.context, &r, note)
 	}
-	m.enqueue(q, r)
-	m.await(q) // it may have expired in transit
+	q.enqueue(&m.context, r)
+	q.await(&m.context) // it may have expired in transit
 }
 
 // takeOldestOwn removes the message that an overflowing queue drops next. It spares messages from
 // other fragments, which do not count towards the limits. The queue must have a message that was
 // published in this fragment.
-func (m *Machine) takeOldestOwn(q *queue) ready.Ref {
+func (q *queue) takeOldestOwn(cx *context) ready.Ref {
 	if q.pulled == 0 {
-		return m.takeFrom(q, q.ready.bottom())
+		return q.takeFrom(cx, q.ready.Bottom())
 	}
 	var r ready.Ref
 	var room [1]ready.Ref
-	for i := range len(q.ready.more) + 1 {
-		own := q.ready.lane(i).AppendAfter(room[:0], ready.High, 1)
+	for i := range q.ready.Count() {
+		own := q.ready.Lane(i).AppendAfter(room[:0], ready.High, 1)
 		if len(own) > 0 && (r.Number == 0 || q.rankOf(&own[0]) < q.rankOf(&r)) {
 			r = own[0]
 		}
 	}
-	m.steps += (len(q.ready.more) + 1) * stepsCopy
-	q.ready.take(&m.queuePool, r.Number)
-	m.taken(q, &r)
+	cx.steps += q.ready.Count() * stepsCopy
+	q.ready.Take(&cx.queuePool, r.Number)
+	q.taken(cx, &r)
 	return r
 }
 
-// rankOf returns a message's priority in its queue. The highest is delivered first.
-func (q *queue) rankOf(r *ready.Ref) int {
-	if q.ready.ranked {
-		return (priorityOf(r) + unranked) % ranks
+// noteArrivals records the arrival time of a fragment's new messages, at the end of an entry that
+// has changed the fragment.
+func (m *Machine) noteArrivals(v *vhost) {
+	if p := v.pulls; p.OwnTimes.Note(v.Messages, m.header.Stamp) {
+		m.changed(p)
 	}
-	return priorityOf(r)
+}
+
+// arrivedAt estimates when a message entered this fragment.
+func (v *vhost) arrivedAt(number uint64) int64 {
+	if number < v.pulledBelow {
+		return v.pulls.PulledTimes.StampOf(number)
+	}
+	return v.pulls.OwnTimes.StampOf(number)
 }

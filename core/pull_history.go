@@ -1,6 +1,8 @@
 package core
 
 import (
+	"github.com/understudy-mq/understudy/core/internal/annotation"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
 )
@@ -14,41 +16,41 @@ type history struct {
 	Rank        uint8
 	Expires     int64 // stamp, 0 for never
 	Remarks     []byte
-	Annotations *annotationData // may be nil
-	Attempts    uint32          // delivery attempts, if the message is traced
+	Annotations *annotation.Data // may be nil
+	Attempts    uint32           // delivery attempts, if the message is traced
 	tracing
 
 	Scheduled bool // only in a restore: the message waits if its record has a delivery time
 }
 
-func (h *history) code(c *rowCoder) {
+func (h *history) code(c *codec.Coder) {
 	annotated := h.Annotations != nil
 	traced := h.Trace != ""
-	c.booleans(&h.Redelivered, &annotated, &traced, &h.Scheduled)
-	c.u16(&h.Failures)
-	c.u32(&h.Releases)
-	c.u8(&h.Rank)
-	c.i64(&h.Expires)
-	c.bytes(&h.Remarks)
+	c.Bools(&h.Redelivered, &annotated, &traced, &h.Scheduled)
+	c.U16(&h.Failures)
+	c.U32(&h.Releases)
+	c.U8(&h.Rank)
+	c.I64(&h.Expires)
+	c.Bytes(&h.Remarks)
 	if annotated {
-		if !c.encoding {
-			h.Annotations = &annotationData{}
+		if !c.Encoding {
+			h.Annotations = &annotation.Data{}
 		}
-		h.Annotations.code(c)
+		h.Annotations.Code(c)
 	}
 	if traced {
-		c.u32(&h.Attempts)
+		c.U32(&h.Attempts)
 		h.tracing.code(c)
 	}
 }
 
 // readHistory decodes a history, and reports whether it is well formed.
 func readHistory(b []byte) (h history, ok bool) {
-	c := rowCoder{buf: b}
+	c := codec.Coder{Buf: b}
 	h.code(&c)
 	a := h.Annotations
-	validDeaths := a == nil || !a.Moved || (len(a.Deaths) > 0 && int(a.FirstReason) < len(reasonNames))
-	return h, c.err == nil && len(c.buf) == 0 && validDeaths
+	validDeaths := a == nil || !a.Moved || (len(a.Deaths) > 0 && int(a.FirstReason) < len(annotation.ReasonNames))
+	return h, c.Err == nil && len(c.Buf) == 0 && validDeaths
 }
 
 // appendHistory encodes the history of a message of the queue.
@@ -66,7 +68,7 @@ func (q *queue) historyOf(r *ready.Ref) history {
 		Expires:     q.expiresAt(r),
 	}
 	if t := v.annotationsOf(r.Number); t != nil && r.Flags&flagSideData != 0 {
-		h.Annotations = t.annotationData
+		h.Annotations = t.Data
 	}
 	if t := v.remarks.of[r.Number]; t != nil && r.Flags&flagSideData != 0 {
 		h.Remarks = t.in(q.ID)
@@ -82,16 +84,16 @@ func (q *queue) historyOf(r *ready.Ref) history {
 }
 
 func (h *history) append(dst []byte) []byte {
-	c := rowCoder{buf: dst, encoding: true}
+	c := codec.Coder{Buf: dst, Encoding: true}
 	h.code(&c)
-	return c.buf
+	return c.Buf
 }
 
 // historyBytes is about the size of a message's history.
 func (v *vhost) historyBytes(number uint64) int {
 	n := v.remarks.of[number].size()
 	if t := v.annotationsOf(number); t != nil {
-		n += t.size()
+		n += t.Size()
 	}
 	return n
 }

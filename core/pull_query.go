@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -40,7 +41,7 @@ func (m *View) fragmentOf(k VhostKey) *vhost {
 
 // restock updates the index of queues with ready messages, at the end of an entry.
 func (p *pulls) restock(q *queue) {
-	switch has := q.ready.len() > 0 && !q.gone; {
+	switch has := q.ready.Len() > 0 && !q.gone; {
 	case has && q.stockedAt == 0:
 		p.stocked = append(p.stocked, q)
 		q.stockedAt = int32(len(p.stocked))
@@ -83,15 +84,15 @@ func (q *queue) stock() Stock {
 	cursor := entry.Cursor(nil)
 	if x.Served && q.pulled > 0 {
 		oldest := uint64(ready.High)
-		q.ready.heads(func(r ready.Ref) { oldest = min(oldest, r.Number) })
+		q.ready.Heads(func(r ready.Ref) { oldest = min(oldest, r.Number) })
 		x.Reserved = int(q.pulled)
 		x.ReservedSince = q.vhost.arrivedAt(oldest)
 		cursor = pastPulled
 	}
-	if x.Ready = q.ready.len() - x.Reserved; x.Ready > 0 {
-		r := q.ready.after(cursor, 1)[0]
+	if x.Ready = q.ready.Len() - x.Reserved; x.Ready > 0 {
+		r := q.ready.After(cursor.Last, 1)[0]
 		x.Head = q.headOf(&r)
-		x.Top = min(x.Ready, q.ready.lane(priorityOf(&r)).Len())
+		x.Top = min(x.Ready, q.ready.Lane(ready.LaneOf(&r)).Len())
 		if q.vhost.isPulled(&r) {
 			x.Stranded = min(int(q.pulled), x.Top)
 		}
@@ -131,7 +132,7 @@ func (m *View) Supply(k VhostKey, named string, from, limit int) (x Supply) {
 	}
 	x.More = len(list) > limit
 	for _, q := range list[:min(limit, len(list))] {
-		if !q.Paused && q.ready.len() > 0 {
+		if !q.Paused && q.ready.Len() > 0 {
 			x.Stocks = append(x.Stocks, q.stock())
 		}
 	}
@@ -212,13 +213,13 @@ func (q *queue) demand(credit, capacity int) Demand {
 	if q.Paused {
 		return x
 	}
-	x.Credit = max(credit-q.ready.len(), 0)
+	x.Credit = max(credit-q.ready.Len(), 0)
 	if capacity > 0 {
 		x.Spare = max(PullMessagesMax-int(q.pulled), 0)
 	}
 	if x.Backlog = q.ownReady() > 0; x.Backlog {
-		x.Head = q.headOf(&q.ready.after(pastPulled, 1)[0])
-		next := q.ready.part(0, min(capacity, int(q.pulled)+1))
+		x.Head = q.headOf(&q.ready.After(pastPulled.Last, 1)[0])
+		next := q.ready.Part(0, min(capacity, int(q.pulled)+1))
 		if ahead := slices.IndexFunc(next, func(r ready.Ref) bool { return !q.vhost.isPulled(&r) }); ahead >= 0 {
 			x.Room = capacity - ahead
 		}
@@ -370,4 +371,49 @@ func Carry(messages []InTransit, from uint64, r *Receipt, limit int) (commands [
 		limit -= int(contents[len(contents)-1].Size)
 	}
 	return commands, contents
+}
+
+// A message with a short TTL can expire before a pull takes it to an idle consumer of another fragment.
+// This file finds the queues of such messages for the operator. The findings are not replicated
+// state, and no command reads them.
+
+const (
+	shortTTL          = 1000 // a pull may take this many milliseconds
+	shortExpiriesKept = 32   // the queues of a group whose short expiries are reported
+)
+
+// ShortExpiry describes a queue in which a message expired sooner than it could be pulled.
+type ShortExpiry struct {
+	Vhost, Queue string
+	Fragments    entry.Fragments
+	At           int64 // the time of the last such expiry, Unix ms
+}
+
+type shortExpiry struct {
+	queue *queue
+	at    int64
+}
+
+// watchExpiry notes that a message expires in a fragment.
+func (m *Machine) watchExpiry(q *queue, r *ready.Ref) {
+	arrived := cmp.Or(q.vhost.arrivedAt(r.Number), m.header.Stamp) // an arrival is recorded at the end of its entry
+	if q.vhost.isPulled(r) || q.expiresAt(r)-arrived >= shortTTL {
+		return
+	}
+	m.shortExpiries = slices.DeleteFunc(m.shortExpiries, func(x shortExpiry) bool { return x.queue == q })
+	if len(m.shortExpiries) == shortExpiriesKept {
+		m.shortExpiries = slices.Delete(m.shortExpiries, 0, 1)
+	}
+	m.shortExpiries = append(m.shortExpiries, shortExpiry{q, m.header.Stamp})
+}
+
+// ShortExpiries returns the queues of fragments in which a message with a TTL of less than a second has
+// last expired, at most 32.
+func (m *View) ShortExpiries() (list []ShortExpiry) {
+	for _, x := range m.shortExpiries {
+		if v := x.queue.vhost; !x.queue.gone && !v.hidden() {
+			list = append(list, ShortExpiry{Vhost: v.Name, Queue: x.queue.Name, Fragments: v.Fragments, At: x.at})
+		}
+	}
+	return list
 }

@@ -351,7 +351,7 @@ func (m *View) Queue(vhost, name string) (QueueInfo, bool) {
 
 func (q *queue) info() QueueInfo {
 	var active string
-	if c := q.vhost.consumer[q.Active]; c != nil && q.set.singleActive {
+	if c := q.vhost.consumer[q.Active]; c != nil && q.set.SingleActive {
 		active = c.Tag
 	}
 	x := QueueInfo{
@@ -448,4 +448,26 @@ func (m *View) BindingsFrom(vhost, source, destination string, toQueue bool) (li
 		}
 	}
 	return list
+}
+
+// Add adds the numbers of the same queue in another fragment.
+func (q *QueueInfo) Add(x *QueueInfo) {
+	q.Ready += x.Ready
+	q.Unacknowledged += x.Unacknowledged
+	q.ReadyBytes += x.ReadyBytes
+	q.UnacknowledgedBytes += x.UnacknowledgedBytes
+	q.Waiting += x.Waiting
+	q.HeldBack += x.HeldBack
+	q.MemoryBytes += x.MemoryBytes
+	q.Consumers += x.Consumers
+	q.LetterNext = q.LetterNext || x.LetterNext
+	a, b := &q.Counters, &x.Counters
+	a.Published += b.Published
+	a.Delivered += b.Delivered
+	a.DeliveredNoAck += b.DeliveredNoAck
+	a.Redelivered += b.Redelivered
+	a.Got += b.Got
+	a.GotNoAck += b.GotNoAck
+	a.GotEmpty += b.GotEmpty
+	a.Acknowledged += b.Acknowledged
 }

@@ -21,7 +21,7 @@ func (q *queue) groupsInfo() *GroupsInfo {
 		return nil
 	}
 	return &GroupsInfo{
-		Source: q.set.groupKey, InFlight: q.set.groupInFlight,
+		Source: q.set.GroupKey, InFlight: q.set.GroupInFlight,
 		Groups: q.groups.Len(), Held: q.groups.Held(), Keyless: q.groups.Info(grouping.NoKey).Waiting,
 	}
 }
@@ -75,9 +75,9 @@ func (m *View) MessageGroups(vhost, queue string, limit int) (largest, blocked [
 }
 
 func (m *View) describeGroup(q *queue, x grouping.Info) MessageGroupInfo {
-	first, _ := q.ready.zero.Find(x.First)
+	first, _ := q.ready.Lane(0).Find(x.First)
 	info := MessageGroupInfo{
-		First: m.holding(q, &first, HoldingReady).MessageInfo,
+		First: q.holding(&first, HoldingReady).MessageInfo,
 		Ready: x.Waiting, Unacknowledged: x.Flying, Retries: x.Retries, Since: x.Since,
 	}
 	s := m.session[x.Holder.Session]

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/understudy-mq/understudy/core/internal/annotation"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
 )
@@ -146,16 +147,16 @@ func (s *holdingScan) add(x Holding) {
 }
 
 // holding describes a message of a queue.
-func (m *View) holding(q *queue, r *ready.Ref, state HoldingState) Holding {
-	content := Content{Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Parts: q.vhost.partsOf(r), Extra: m.extraOf(q, r)}
+func (q *queue) holding(r *ready.Ref, state HoldingState) Holding {
+	content := Content{Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Parts: q.vhost.partsOf(r), Extra: q.extraOf(r)}
 	redelivered := q.vhost.redelivered(r) || q.predatesLoss(r)
 	return Holding{State: state, Queue: q.Name, MessageInfo: MessageInfo{Redelivered: redelivered, Content: content}}
 }
 
 func (s *holdingScan) ready() bool {
 	s.at.Until = cmp.Or(s.at.Until, s.v.Messages)
-	for s.at.Part <= uint64(len(s.q.ready.more)) {
-		if !s.lane(s.q.ready.lane(int(s.at.Part))) {
+	for s.at.Part < uint64(s.q.ready.Count()) {
+		if !s.lane(s.q.ready.Lane(int(s.at.Part))) {
 			return false
 		}
 		s.at.Part++
@@ -175,7 +176,7 @@ func (s *holdingScan) lane(lane *ready.List) bool {
 		if !s.examine(r.Number) {
 			return false
 		}
-		s.add(s.m.holding(s.q, &r, HoldingReady))
+		s.add(s.q.holding(&r, HoldingReady))
 	}
 	return true
 }
@@ -188,7 +189,7 @@ func (s *holdingScan) numbered(lane *ready.List) bool {
 			return false
 		}
 		if r, ok := lane.Find(number); ok {
-			s.add(s.m.holding(s.q, &r, HoldingReady))
+			s.add(s.q.holding(&r, HoldingReady))
 		}
 	}
 	return true
@@ -248,7 +249,7 @@ func (x *delayedRow) holdingState() HoldingState {
 
 func (m *View) delayedHolding(x *delayed) (h Holding) {
 	if state := x.holdingState(); state != HoldingDelayed {
-		h = m.holding(x.vhost.queue[x.Queue], new(x.ref()), state)
+		h = x.vhost.queue[x.Queue].holding(new(x.ref()), state)
 		if t := x.vhost.annotationsOf(x.Number); t != nil {
 			h.BCC = t.BCC
 		}
@@ -258,11 +259,11 @@ func (m *View) delayedHolding(x *delayed) (h Holding) {
 		h.Number = heldBack | x.ID
 		h.BCC = x.Annotations.BCC
 		if x.Annotations.Moved {
-			x.Annotations.describeDeaths(allocated(&h.Extra))
+			x.Annotations.DescribeDeaths(&allocated(&h.Extra).Shown)
 		}
 	}
 	if h.State == HoldingLetter {
-		h.Reason = reasonNames[x.Reason]
+		h.Reason = annotation.ReasonNames[x.Reason]
 	}
 	h.Delay = x.ID
 	h.Due = x.Until
@@ -306,7 +307,7 @@ func (s *holdingScan) deliveries(h *channel) bool {
 		}
 		r := h.flight.Get(tag)
 		if r.Queue == s.q.ID && r.Flags&flagNoAck == 0 && r.Number <= s.at.Until && s.wants(r.Number) {
-			s.add(s.m.holding(s.q, &r.Ref, HoldingUnacked))
+			s.add(s.q.holding(&r.Ref, HoldingUnacked))
 		}
 	}
 	return true

@@ -71,14 +71,6 @@ func (l Lineage) Origin(number uint64) string {
 // continuedBytes is the longest streamRow.Continued. The messages from before its promotions have an unknown history.
 const continuedBytes = 16 * 8
 
-// continueStream records a promotion that keeps a stream's offsets. Its messages would otherwise get new names, and a
-// shovel would deliver some of them twice.
-func (m *Machine) continueStream(s *streamState) {
-	all := binary.BigEndian.AppendUint64([]byte(s.Continued), s.Next)
-	s.Continued = string(all[max(len(all)-continuedBytes, 0):])
-	m.touch(s)
-}
-
 // continuedAfter counts the promotions without a jump that a stream's message has outlived.
 func (l Lineage) continuedAfter(offset uint64) (count uint64) {
 	for rest := l.continued; len(rest) >= 8; rest = rest[8:] {

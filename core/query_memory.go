@@ -26,9 +26,9 @@ func (x itemMemory) of(n int) int { return min(n, x.few)*x.unpacked + max(n-x.fe
 
 func (q *queue) memory() uint64 {
 	bytes := memoryOfQueue + memoryOfFlight*int(q.Unacked) + memoryOfConsumer*q.consumers.len()
-	bytes += memoryOfReady.of(q.ready.len()) + memoryOfReady.of(q.notes.Len()) + memoryOfDelayed.of(q.delayed.len())
-	if q.ready.len() > 0 && q.ready.top().Head().Flags&flagSideData != 0 {
-		bytes += memoryOfAnnotations.of(q.ready.len())
+	bytes += memoryOfReady.of(q.ready.Len()) + memoryOfReady.of(q.notes.Len()) + memoryOfDelayed.of(q.delayed.len())
+	if q.ready.Len() > 0 && q.ready.Top().Head().Flags&flagSideData != 0 {
+		bytes += memoryOfAnnotations.of(q.ready.Len())
 	}
 	if q.deduplicates() {
 		bytes += memoryOfKey * q.notes.Len()

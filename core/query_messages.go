@@ -1,5 +1,7 @@
 package core
 
+import "github.com/understudy-mq/understudy/core/internal/annotation"
+
 // These queries let operators inspect ready and unacknowledged messages. They deliver nothing, and
 // change no flags or counters.
 
@@ -18,11 +20,11 @@ func (m *View) Messages(vhost, queue string, from, limit int) (list []MessageInf
 		return nil, 0, false
 	}
 	q := v.queueByName[queue]
-	for i, r := range q.ready.part(from, limit) {
-		list = append(list, m.holding(q, &r, HoldingReady).MessageInfo)
+	for i, r := range q.ready.Part(from, limit) {
+		list = append(list, q.holding(&r, HoldingReady).MessageInfo)
 		list[i].Place = from + i
 	}
-	return list, q.ready.len(), true
+	return list, q.ready.Len(), true
 }
 
 // LastMessage is the number of a vhost's newest message.
@@ -36,10 +38,10 @@ func (m *View) LastMessage(vhost string) uint64 {
 // leadsWithLetter reports whether the message that is served next is a dead letter, and not work. A message that has
 // returned to its queue is work. So is one that a delay or a move has brought to a queue that has had consumers.
 func (q *queue) leadsWithLetter() bool {
-	if q.ready.len() == 0 {
+	if q.ready.Len() == 0 {
 		return false
 	}
-	r := q.ready.top().Head()
+	r := q.ready.Top().Head()
 	if r.Flags&flagSideData == 0 {
 		return false
 	}
@@ -49,7 +51,7 @@ func (q *queue) leadsWithLetter() bool {
 	}
 	cause := Cause(a.Deaths)
 	consumed := q.counters.Delivered+q.counters.DeliveredNoAck > 0
-	return cause.Queue != q.Name && (!consumed || (cause.Reason != reasonNames[reasonExpired] && !cause.Redriven))
+	return cause.Queue != q.Name && (!consumed || (cause.Reason != annotation.ReasonNames[annotation.Expired] && !cause.Redriven))
 }
 
 // StrandedLetters counts the dead letters that wait in a queue for a route.
@@ -66,7 +68,7 @@ func (m *View) StrandedLetters() (list []StrandedLetters) {
 		}
 		for q := range v.queues.all() {
 			if n := v.stranded[q.ID]; n > 0 && len(list) < pausedListed {
-				list = append(list, StrandedLetters{v.Name, q.Name, q.set.deadExchange, n})
+				list = append(list, StrandedLetters{v.Name, q.Name, q.set.DeadExchange, n})
 			}
 		}
 	}

@@ -2,6 +2,7 @@ package core
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -233,9 +234,9 @@ func (m *View) Consumers(vhost string, at *Place, limit int) []ConsumerInfo {
 			Channel:       c.Channel,
 			NoAck:         c.NoAck,
 			Exclusive:     c.Exclusive,
-			Active:        !q.set.singleActive || q.Active == c.Number,
+			Active:        !q.set.SingleActive || q.Active == c.Number,
 			Suspended:     c.suspended(),
-			SingleActive:  q.set.singleActive,
+			SingleActive:  q.set.SingleActive,
 			Priority:      c.Priority,
 			Prefetch:      c.Limit,
 			InFlight:      c.InFlight,
@@ -342,4 +343,35 @@ func within[O, T listed](at *Place, owners []O, has func(O) []T, limit int, visi
 		}
 	}
 	at.ended = true
+}
+
+// The types Place, a listing's cursor, and Lineage are opaque. They need an encoding because a node
+// without a replica sends its queries to another node.
+
+const (
+	placeFormat   = "%q %d %d %d %t %t"
+	lineageFormat = "%q %d %d %q %d %q"
+)
+
+// MarshalBinary implements encoding.BinaryMarshaler.
+func (p Place) MarshalBinary() ([]byte, error) {
+	return fmt.Appendf(nil, placeFormat, p.name, p.id, p.in, p.tag, p.begun, p.ended), nil
+}
+
+// UnmarshalBinary implements encoding.BinaryUnmarshaler.
+func (p *Place) UnmarshalBinary(b []byte) error {
+	_, err := fmt.Sscanf(string(b), placeFormat, &p.name, &p.id, &p.in, &p.tag, &p.begun, &p.ended)
+	return err
+}
+
+// MarshalBinary implements encoding.BinaryMarshaler.
+func (l Lineage) MarshalBinary() ([]byte, error) {
+	return fmt.Appendf(nil, lineageFormat, l.name, l.next, l.present.Number, l.present.Cluster, l.previous.Number, l.previous.Cluster), nil
+}
+
+// UnmarshalBinary implements encoding.BinaryUnmarshaler.
+func (l *Lineage) UnmarshalBinary(b []byte) error {
+	_, err := fmt.Sscanf(string(b), lineageFormat, &l.name, &l.next, &l.present.Number,
+		&l.present.Cluster, &l.previous.Number, &l.previous.Cluster)
+	return err
 }

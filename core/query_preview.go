@@ -79,10 +79,6 @@ const changeSlots = 4096
 // changeSlot returns the queue's index in View.queuesChangedAt. The factor keeps the first queues of vhosts apart.
 func (q *queue) changeSlot() uint32 { return (q.Vhost*2531 + q.ID) % changeSlots }
 
-// raiseBasis makes every later Preview depend on the current entry. It is for a rare change that can alter
-// an answer without touching the queue, exchange or binding that the command names.
-func (m *Machine) raiseBasis() { m.basisFloor = m.index }
-
 // previewing is a Preview in progress, on a stand-in for the client's channel.
 type previewing struct {
 	channel
@@ -107,7 +103,7 @@ func (p *previewing) changesNothing(cmd entry.Command) bool {
 		return v.MaxConnections == none && !x.Sole && !v.clientIDTaken(client{ClientID: x.ClientID}, nil)
 	case *entry.Get:
 		q := p.usable(x.Queue)
-		return q != nil && q.stream == nil && q.ready.len() == 0 && p.admitted(q)
+		return q != nil && q.stream == nil && q.ready.Len() == 0 && p.admitted(q)
 	case *entry.QueueDeclare:
 		return p.declared(x)
 	case *entry.ExchangeDeclare:
@@ -137,7 +133,7 @@ func (p *previewing) fits(arguments []byte) bool {
 // usable returns a queue if the session may use it, and if that would not renew its expiry.
 func (p *previewing) usable(name string) *queue {
 	q, code, _ := p.find(name)
-	if code != CodeOK || q.set.expires != none || q.Used != 0 || isReplies(name) {
+	if code != CodeOK || q.set.Expires != none || q.Used != 0 || isReplies(name) {
 		return nil
 	}
 	p.dependsOn(p.m.queuesChangedAt[q.changeSlot()])
@@ -162,7 +158,7 @@ func (p *previewing) declared(x *entry.QueueDeclare) bool {
 
 // stored returns the existing binding that a command repeats, or nil.
 func (p *previewing) stored(x *entry.Binding, toQueue bool) *binding {
-	b, _, code, _ := p.m.prepareBinding(&p.channel, x, toQueue)
+	b, _, code, _ := p.channel.prepareBinding(x, toQueue)
 	if code != CodeOK || Builtin(x.Source).Reports != 0 {
 		return nil
 	}

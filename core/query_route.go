@@ -21,7 +21,7 @@ func (m *Machine) Destinations(vhost string, record []byte) ([]string, error) {
 	if err := message.ParseRecord(record, &p.record); err != nil {
 		return nil, err
 	}
-	if code, text := m.route(v, p, false); code != CodeOK {
+	if code, text := v.route(&m.context, p, false); code != CodeOK {
 		return nil, errors.New(text)
 	}
 	names := make([]string, len(p.routes))
@@ -80,7 +80,7 @@ func (m *View) Explain(vhost string, record []byte) (x WayInfo, err error) {
 	for _, name := range way.Exchanges {
 		met := len(x.Bindings)
 		for _, b := range v.exchange[name].from {
-			if way.Passes(name, b.dest(), b.Key, tableOf(b.Arguments)) {
+			if way.Passes(name, b.dest(), b.Key, message.TableOf(b.Arguments)) {
 				x.Bindings = append(x.Bindings, b.info(v))
 			}
 		}

@@ -7,8 +7,10 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/grouping"
 	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -93,8 +95,8 @@ type queue struct {
 	// Invariant: not nil exactly if GroupTurns is not 0.
 	groups *grouping.Index
 
-	set   *settings // immutable, and shared by queues with equal settings
-	plain bool      // the settings need no per-message note of expiry or size
+	set   *settings.Queue // immutable, and shared by queues with equal settings
+	plain bool            // the settings need no per-message note of expiry or size
 	kind  QueueKind
 	trims bool // it drops messages when it is too full
 
@@ -111,7 +113,7 @@ type queue struct {
 	// ready has the messages that can be delivered, in one lane for each priority.
 	//
 	// Invariant: each lane is sorted by message number.
-	ready lanes
+	ready ready.Lanes
 
 	// notes has the expiry, body size and group of the messages that need them.
 	//
@@ -181,30 +183,32 @@ type queue struct {
 
 func (q *queue) timing() *timer { return &q.timer }
 
-func (q *queue) key(dst []byte) []byte { return keyOf(dst, tableQueue, uint64(q.Vhost), uint64(q.ID)) }
-func (q *queue) code(c *rowCoder) {
-	if c.encoding {
-		q.First = q.ready.zero.First()
-		q.Firsts = q.ready.firsts(q.Firsts)
+func (q *queue) key(dst []byte) []byte {
+	return codec.Key(dst, tableQueue, uint64(q.Vhost), uint64(q.ID))
+}
+func (q *queue) code(c *codec.Coder) {
+	if c.Encoding {
+		q.First = q.ready.Lane(0).First()
+		q.Firsts = q.ready.Firsts(q.Firsts)
 	}
 	q.queueRow.code(c)
 }
 
-func (q *queueRow) code(c *rowCoder) {
-	c.u32(&q.Vhost)
-	c.u32(&q.ID)
-	c.str(&q.Name)
-	c.boolean(&q.Durable)
-	c.boolean(&q.AutoDelete)
-	c.boolean(&q.Generated)
-	c.u64(&q.Owner)
-	c.u32(&q.Unacked)
-	c.u32(&q.Active)
-	c.u64(&q.Turns)
-	c.u64(&q.First)
-	c.u64s(&q.Firsts)
-	c.i64(&q.Used)
-	c.bytes(&q.Arguments)
+func (q *queueRow) code(c *codec.Coder) {
+	c.U32(&q.Vhost)
+	c.U32(&q.ID)
+	c.Text(&q.Name)
+	c.Bool(&q.Durable)
+	c.Bool(&q.AutoDelete)
+	c.Bool(&q.Generated)
+	c.U64(&q.Owner)
+	c.U32(&q.Unacked)
+	c.U32(&q.Active)
+	c.U64(&q.Turns)
+	c.U64(&q.First)
+	c.U64s(&q.Firsts)
+	c.I64(&q.Used)
+	c.Bytes(&q.Arguments)
 	q.naming.code(c)
 	named := q.chosenRow != chosenRow{}
 	fragmented := q.milestones != milestones{}
@@ -213,42 +217,36 @@ func (q *queueRow) code(c *rowCoder) {
 	delayed := q.Excused != 0 || q.ExcusedLag != 0 || q.slack() != queueSlack{}
 	reserved := q.reserveRow != reserveRow{} || q.letterPause != letterPause{} || delayed
 	grouped := q.groupsRow != groupsRow{}
-	if !c.tail(q.Paused || q.Behind || named || fragmented || marked || voided || q.Stretched || reserved || grouped) {
+	if !c.Tail(q.Paused || q.Behind || named || fragmented || marked || voided || q.Stretched || reserved || grouped) {
 		return // keeps the row format of version 0.1.0
 	}
-	c.booleans(&q.Paused, &q.Behind, &named, &fragmented, &marked, &voided, &q.Stretched, &grouped)
+	c.Bools(&q.Paused, &q.Behind, &named, &fragmented, &marked, &voided, &q.Stretched, &grouped)
 	if named {
 		q.chosenRow.code(c)
 	}
 	if fragmented {
-		c.u64(&q.Created)
-		c.u64(&q.Purged)
+		c.U64(&q.Created)
+		c.U64(&q.Purged)
 	}
 	if marked {
-		c.u8((*uint8)(&q.Holds))
-		c.u8((*uint8)(&q.Shuns))
+		c.U8((*uint8)(&q.Holds))
+		c.U8((*uint8)(&q.Shuns))
 	}
 	if voided {
-		c.u64(&q.KeysAfter)
+		c.U64(&q.KeysAfter)
 	}
 	if grouped {
 		q.groupsRow.code(c)
 	}
-	if c.tail(reserved) {
+	if c.Tail(reserved) {
 		q.reserveRow.code(c)
 	}
-	if c.tail(q.letterPause != letterPause{} || delayed) {
+	if c.Tail(q.letterPause != letterPause{} || delayed) {
 		q.letterPause.code(c, delayed)
 	}
-	if c.tail(delayed) {
+	if c.Tail(delayed) {
 		q.queueDelays.code(c)
 	}
-}
-
-// tableOf parses arguments that have already been validated.
-func tableOf(arguments []byte) message.Table {
-	t, _ := message.ParseTable(arguments)
-	return t
 }
 
 func clone(b []byte) []byte { return append([]byte(nil), b...) }
@@ -277,17 +275,17 @@ func (v *vhost) queuesFrom(first uint32) iter.Seq[*queue] {
 
 func (v *vhost) addQueue(row queueRow, policies chosen) *queue {
 	q := &queue{queueRow: row, vhost: v, chosen: policies}
-	lanes := settingsOf(tableOf(row.Arguments)).maxPriority
-	if len(row.Firsts) == ranks-1 {
-		lanes = max(lanes, ranks-1) // a quorum queue that has used priorities
+	lanes := settings.OfQueue(message.TableOf(row.Arguments)).MaxPriority
+	if len(row.Firsts) == ready.Ranks-1 {
+		lanes = max(lanes, ready.Ranks-1) // a quorum queue that has used priorities
 	}
-	q.ready.open(lanes)
+	q.ready.Open(lanes)
 	v.configure(q)
 	if q.grouped() {
-		q.groups = grouping.New(q.set.groupInFlight, &q.GroupTurns)
+		q.groups = grouping.New(q.set.GroupInFlight, &q.GroupTurns)
 	}
-	q.timer = timer{table: tableQueue, vhost: q.Vhost, id: uint64(q.ID), owner: q}
-	if q.set.stream {
+	q.timer = timer{Table: tableQueue, Vhost: q.Vhost, ID: uint64(q.ID), Owner: q}
+	if q.set.Stream {
 		q.openStream()
 	}
 	v.queues.add(q)
@@ -303,11 +301,11 @@ func (v *vhost) addQueue(row queueRow, policies chosen) *queue {
 }
 
 // counts reports whether clients see how many deliveries of a message have failed.
-func (q *queue) counts() bool { return q.set.quorum || q.set.deliveryLimit != none }
+func (q *queue) counts() bool { return q.set.Quorum || q.set.DeliveryLimit != none }
 
 // rejects reports whether the queue may refuse messages.
 func (q *queue) rejects() bool {
-	return q.set.overflow != dropHead && (q.set.maxLength != none || q.set.maxBytes != none)
+	return q.set.Overflow != settings.DropHead && (q.set.MaxLength != none || q.set.MaxBytes != none)
 }
 
 // countQueue adds a queue to (n = 1) or removes it from (n = -1) the vhost's counts of queues with
@@ -316,10 +314,10 @@ func (v *vhost) countQueue(q *queue, n int) {
 	if q.rejects() {
 		v.rejecting += n
 	}
-	if q.set.stream {
+	if q.set.Stream {
 		v.streams += n
 	}
-	if q.set.deadLetters {
+	if q.set.DeadLetters {
 		v.deadLettering += n
 	}
 	if len(q.Arguments) > largeArguments {
@@ -328,11 +326,11 @@ func (v *vhost) countQueue(q *queue, n int) {
 	if q.deduplicates() {
 		v.keys.users += n
 	}
-	if q.set.noLocal != "" {
+	if q.set.NoLocal != "" {
 		v.noLocal += n
 	}
-	if q.set.groupKey != "" {
-		v.countGroupSource(q.set.groupKey, n)
+	if q.set.GroupKey != "" {
+		v.countGroupSource(q.set.GroupKey, n)
 	}
 }
 
@@ -367,7 +365,7 @@ func (m *Machine) applyQueueDeclare(x *entry.QueueDeclare) {
 	}
 	x.Name = cleanName(x.Name)
 	if !isReplies(x.Name) || !x.Generated {
-		m.noteDeclared(h, x.Name)
+		h.noteDeclared(&m.context, x.Name)
 	}
 	if m.has(feature.DirectReplyQueues) && isReplies(x.Name) && !x.Generated {
 		m.declareReplies(h, x)
@@ -378,9 +376,9 @@ func (m *Machine) applyQueueDeclare(x *entry.QueueDeclare) {
 		v.giveType(x)
 	}
 	if x.Generated && h.session.parks() {
-		if q := m.declaredBefore(h, x); q != nil {
+		if q := h.declaredBefore(&m.context, x); q != nil {
 			x.Name = q.Name
-			m.noteDeclared(h, q.Name)
+			h.noteDeclared(&m.context, q.Name)
 		}
 	}
 	q := v.queueByName[x.Name]
@@ -394,13 +392,14 @@ func (m *Machine) applyQueueDeclare(x *entry.QueueDeclare) {
 		m.steps += len(q.Arguments)
 		code, text = q.checkDeclare(x, h.session)
 	case m.standIn.copying:
-		policies, _, _ = m.chooseForNew(v, queueSubject(x.Name, typeOf(tableOf(x.Arguments))), false)
+		policies, _, _ = m.chooseForNew(v, queueSubject(x.Name, settings.TypeOf(message.TableOf(x.Arguments))), false)
 	default:
 		if code, text = v.checkNewQueue(x); code == CodeOK {
-			code, text = m.checkQueues(v, x.Name)
+			code, text = v.checkQueues(&m.context, x.Name)
 		}
 		if code == CodeOK {
-			policies, code, text = m.chooseForNew(v, queueSubject(x.Name, typeOf(tableOf(x.Arguments))), v.passedQueue(v.Queues+1))
+			of := settings.TypeOf(message.TableOf(x.Arguments))
+			policies, code, text = m.chooseForNew(v, queueSubject(x.Name, of), v.passedQueue(v.Queues+1))
 		}
 	}
 	if code != CodeOK {
@@ -412,13 +411,13 @@ func (m *Machine) applyQueueDeclare(x *entry.QueueDeclare) {
 		q = m.newQueue(h.session, x, policies)
 		h.session.counters().QueuesCreated++
 	}
-	m.use(q)
+	q.use(&m.context)
 	if !x.Passive {
 		h.session.counters().QueuesDeclared++
-		m.claimName(h, q)
+		q.claimName(&m.context, h)
 	}
 	m.expire(q)
-	m.wait(q) // the messages after the expired ones may now be deliverable
+	q.wait(&m.context) // the messages after the expired ones may now be deliverable
 	if e := m.replyNamed(h, entry.KindQueueDeclare, x.NoWait, q.Name, q.messages(), q.consumers.len()); e != nil && made {
 		e.Count = 1
 	}
@@ -445,7 +444,7 @@ func (m *Machine) newQueue(s *session, x *entry.QueueDeclare, policies chosen) *
 	}
 	m.touch(q)
 	if q.stream != nil {
-		m.beginStream(q)
+		q.beginStream(&m.context)
 	}
 	m.reportQueue(q)
 	return q
@@ -458,13 +457,7 @@ func (v *vhost) checkNewQueue(x *entry.QueueDeclare) (Code, string) {
 	if code, text := v.checkQueueLimit(x.Name); code != CodeOK {
 		return code, text
 	}
-	if code, text := v.checkQueueArguments(x.Name, x.Arguments); code != CodeOK {
-		return code, text
-	}
-	if code, text := v.checkGroups(x); code != CodeOK {
-		return code, text
-	}
-	return v.checkNewStream(x)
+	return v.checkQueueArguments(x)
 }
 
 // checkDeclare refuses a declare that does not match the existing queue.
@@ -489,9 +482,9 @@ func (q *queue) checkDeclare(x *entry.QueueDeclare, s *session) (Code, string) {
 	if code, text := q.compareGroups(x); code != CodeOK {
 		return code, text
 	}
-	keys := queueArguments
+	keys := settings.QueueArguments
 	if q.stream != nil {
-		keys = streamArguments
+		keys = settings.StreamArguments
 	}
 	return compareArguments(what, q.Arguments, x.Arguments, keys)
 }
@@ -535,23 +528,23 @@ func (m *Machine) applyQueueDelete(x *entry.QueueDelete) {
 // Deliveries in flight stay with their channels and settle as no-ops.
 func (m *Machine) deleteQueue(q *queue) {
 	m.dissolveQueue(q)
-	m.unlistQueues(q.vhost, []*queue{q})
+	q.vhost.unlistQueues(&m.context, []*queue{q})
 }
 
 // unlistQueues takes deleted queues out of their vhost's list, in one pass if there are several.
 // With feature.CheapRemoval, dissolveQueue has done that in constant time.
-func (m *Machine) unlistQueues(v *vhost, gone []*queue) {
-	if len(gone) == 0 || m.has(feature.CheapRemoval) {
+func (v *vhost) unlistQueues(cx *context, gone []*queue) {
+	if len(gone) == 0 || cx.has(feature.CheapRemoval) {
 		return
 	}
 	list := v.queues.list
 	at, _ := searchQueue(list, slices.MinFunc(gone, func(a, b *queue) int { return cmp.Compare(a.ID, b.ID) }).ID)
 	if len(gone) == 1 {
-		m.steps += (len(list) - at) / pointersMoved
+		cx.steps += (len(list) - at) / pointersMoved
 		v.queues.list = slices.Delete(list, at, at+1)
 		return
 	}
-	m.steps += len(list) - at
+	cx.steps += len(list) - at
 	v.queues.list = list[:at+len(slices.DeleteFunc(list[at:], func(q *queue) bool { return q.gone }))]
 }
 
@@ -569,7 +562,7 @@ func (m *Machine) dissolveQueue(q *queue) {
 	consumers := slices.Collect(q.consumers.all())
 	m.removeConsumers(consumers, func(yield func(int, *consumer) bool) {
 		for i, c := range consumers {
-			m.tellCancelled(c)
+			c.tellCancelled(&m.context)
 			yield(i, c)
 		}
 	})
@@ -634,7 +627,7 @@ func (m *Machine) applyQueuePurge(x *entry.QueuePurge) {
 	if m.observer != nil {
 		m.observer.requested(IncidentPurged, h, q, m.actor)
 	}
-	n := q.ready.len()
+	n := q.ready.Len()
 	m.clearQueue(q)
 	if m.has(feature.PurgeDelayed) {
 		n += m.purgeDelayed(q)
@@ -653,6 +646,6 @@ func (m *Machine) autoDelete(queues ...*queue) {
 		}
 	}
 	if len(gone) > 0 {
-		m.unlistQueues(gone[0].vhost, gone)
+		gone[0].vhost.unlistQueues(&m.context, gone)
 	}
 }

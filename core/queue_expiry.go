@@ -1,7 +1,10 @@
 package core
 
 import (
+	"github.com/understudy-mq/understudy/core/internal/annotation"
+	"github.com/understudy-mq/understudy/core/internal/groupkey"
 	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -12,8 +15,8 @@ type messageMeta struct {
 	ttl  int64 // milliseconds, or none if the message has no expiration
 	due  int64 // the delivery time in Unix milliseconds, or 0
 	body uint64
-	key  *messageKey   // nil unless the message can be deduplicated
-	keys *keyedMessage // nil unless the vhost has message groups
+	key  *messageKey       // nil unless the message can be deduplicated
+	keys *groupkey.Message // nil unless the vhost has message groups
 }
 
 // rank is a message's priority. lowest marks an explicit 0, which quorum queues distinguish from a
@@ -62,44 +65,44 @@ func (m *Machine) enter(q *queue, r ready.Ref, x *messageMeta) {
 	}
 	r.Flags |= q.laneOf(x.rank) << priorityShift
 	if q.plain && x.ttl == none && x.due == 0 {
-		m.enqueue(q, r)
+		q.enqueue(&m.context, r)
 		return
 	}
 	ttl := q.ttlOf(x.ttl)
 	keyed := x.key != nil && q.deduplicates()
-	if ttl != none || q.set.maxBytes != none || keyed || q.grouped() {
+	if ttl != none || q.set.MaxBytes != none || keyed || q.grouped() {
 		note := ready.Note{Number: r.Number, Body: x.body}
 		if ttl != none {
 			note.Expires = max(m.header.Stamp+ttl, 1)
 		}
 		if q.grouped() {
-			note.Group = m.groupFor(q, x.keys)
+			note.Group = q.groupFor(&m.context, x.keys)
 		}
-		m.addNote(q, &r, note)
+		q.addNote(&m.context, &r, note)
 		if keyed {
 			m.storeKey(q.vhost, storedKeyRow{Cache: q.ID, Number: r.Number, Expires: note.Expires, Digest: x.key.Digest})
 		}
 	}
 	m.enqueueAt(q, r, x.due)
 	if ttl == 0 {
-		m.await(q) // with a TTL of 0, the message is delivered now or never
+		q.await(&m.context) // with a TTL of 0, the message is delivered now or never
 	}
 }
 
 // ttlOf returns the TTL that a message has in the queue, or none. own is the message's own, or none.
 func (q *queue) ttlOf(own int64) int64 {
-	if q.set.ttl != none && (own == none || q.set.ttl < own) {
-		return q.set.ttl
+	if q.set.TTL != none && (own == none || q.set.TTL < own) {
+		return q.set.TTL
 	}
 	return own
 }
 
 // addNote attaches a note to a message that is about to enter a queue.
-func (m *Machine) addNote(q *queue, r *ready.Ref, note ready.Note) {
+func (q *queue) addNote(cx *context, r *ready.Ref, note ready.Note) {
 	r.Flags |= flagNoted
-	m.steps += stepsVisit
-	q.notes.Add(&m.queuePool, note)
-	m.fingerprint += noteHash(q, &note)
+	cx.steps += stepsVisit
+	q.notes.Add(&cx.queuePool, note)
+	cx.fingerprint += noteHash(q, &note)
 }
 
 // dispose ends one reference to a message: it removes the queue's note and releases the content. q
@@ -107,15 +110,15 @@ func (m *Machine) addNote(q *queue, r *ready.Ref, note ready.Note) {
 func (m *Machine) dispose(v *vhost, q *queue, r *ready.Ref) {
 	if r.Flags&flagNoted != 0 && q != nil {
 		m.releaseKey(q, r)
-		m.dropNote(q, r)
+		q.dropNote(&m.context, r)
 	}
 	m.dropContent(v, r)
 }
 
-func (m *Machine) dropNote(q *queue, r *ready.Ref) {
-	if note, ok := q.notes.Remove(&m.queuePool, r.Number); ok {
-		m.fingerprint -= noteHash(q, &note)
-		m.touch(q)
+func (q *queue) dropNote(cx *context, r *ready.Ref) {
+	if note, ok := q.notes.Remove(&cx.queuePool, r.Number); ok {
+		cx.fingerprint -= noteHash(q, &note)
+		cx.touch(q)
 	}
 }
 
@@ -149,26 +152,26 @@ func (q *queue) expiresAt(r *ready.Ref) int64 {
 
 // freshen records the vhost's last message number before the current command, so that the messages
 // that this command enqueues can be recognized.
-func (m *Machine) freshen(v *vhost) {
-	if v.freshIn != m.commands {
-		v.freshIn = m.commands
+func (v *vhost) freshen(cx *context) {
+	if v.freshIn != cx.commands {
+		v.freshIn = cx.commands
 		v.fresh = v.Messages
 	}
 }
 
 // isFresh reports whether a message came with the current command.
-func (m *Machine) isFresh(v *vhost, r *ready.Ref) bool {
-	return v.freshIn == m.commands && r.Number > v.fresh
+func (v *vhost) isFresh(cx *context, r *ready.Ref) bool {
+	return v.freshIn == cx.commands && r.Number > v.fresh
 }
 
 // isExpired reports whether a message's TTL has passed. With spare, a message with a TTL of 0 that
 // the current command enqueued may still be delivered.
-func (m *Machine) isExpired(q *queue, r *ready.Ref, spare bool) bool {
+func (q *queue) isExpired(cx *context, r *ready.Ref, spare bool) bool {
 	at := q.expiresAt(r)
-	if at == 0 || at > m.header.Stamp {
+	if at == 0 || at > cx.header.Stamp {
 		return false
 	}
-	return at < m.header.Stamp || !spare || !m.isFresh(q.vhost, r)
+	return at < cx.header.Stamp || !spare || !q.vhost.isFresh(cx, r)
 }
 
 // expireLane removes expired messages from the head of a lane, and returns false if the work budget
@@ -177,7 +180,7 @@ func (m *Machine) isExpired(q *queue, r *ready.Ref, spare bool) bool {
 func (m *Machine) expireLane(q *queue, lane *ready.List, spare bool) bool {
 	for q.notes.Len() > 0 && lane.Len() > 0 {
 		r := lane.Head()
-		if !m.isExpired(q, &r, spare) {
+		if !q.isExpired(&m.context, &r, spare) {
 			return true
 		}
 		// Paused letters could exhaust the memory, and one that expired after the horizon would pass earlier timers.
@@ -186,11 +189,11 @@ func (m *Machine) expireLane(q *queue, lane *ready.List, spare bool) bool {
 			return false
 		}
 		m.dueLeft--
-		r = m.takeFrom(q, lane)
+		r = q.takeFrom(&m.context, lane)
 		if q.vhost.pulls != nil {
 			m.watchExpiry(q, &r)
 		}
-		m.deadLetter(q, &r, reasonExpired)
+		m.deadLetter(q, &r, annotation.Expired)
 	}
 	return true
 }
@@ -211,15 +214,15 @@ func (m *Machine) expire(q *queue) {
 	if q.notes.Len() == 0 {
 		return
 	}
-	m.expireLane(q, &q.ready.zero, false)
-	for i := range q.ready.more {
-		m.expireLane(q, &q.ready.more[i], false)
+	m.expireLane(q, q.ready.Lane(0), false)
+	for i := range q.ready.Count() - 1 { // including the lanes that those dead letters have added
+		m.expireLane(q, q.ready.Lane(i+1), false)
 	}
 }
 
 // ownReady counts the ready messages that did not come from another fragment. Length limits apply
 // only to these, so that a pull never causes a message to be dropped.
-func (q *queue) ownReady() int { return q.ready.len() - int(q.pulled) }
+func (q *queue) ownReady() int { return q.ready.Len() - int(q.pulled) }
 
 // limitedLength returns the number of messages that count towards x-max-length.
 func (q *queue) limitedLength() int64 {
@@ -237,44 +240,44 @@ func (q *queue) limitedBytes() uint64 {
 // over reports whether the queue exceeds a length limit, and has a message to drop.
 func (q *queue) over() bool {
 	tooLong := q.excess() > 0 && (!q.Stretched || q.excess() > stretchMessagesMax)
-	tooLarge := q.set.maxBytes != none && q.limitedBytes() > uint64(q.set.maxBytes)
+	tooLarge := q.set.MaxBytes != none && q.limitedBytes() > uint64(q.set.MaxBytes)
 	return (tooLong || tooLarge) && q.ownReady() > 0
 }
 
 // excess returns the number of messages beyond x-max-length. It is not positive if there are none.
 func (q *queue) excess() int64 {
-	if q.set.maxLength == none {
+	if q.set.MaxLength == none {
 		return 0
 	}
-	return q.limitedLength() - q.set.maxLength
+	return q.limitedLength() - q.set.MaxLength
 }
 
 // trim drops the oldest messages of the lowest priority until the queue is within its limits. The
 // work is bounded, because a new limit may require dropping very many.
 func (m *Machine) trim(q *queue) {
 	if q.Owner != 0 {
-		m.setStretched(q, q.excess() > 0 && q.waitsForBroker())
+		q.setStretched(&m.context, q.excess() > 0 && q.waitsForBroker())
 	}
 	m.excuseOverflow(q)
 	for old := 0; old < m.bounds.trims && q.over() && m.mayTrim(q); {
-		r := m.takeOldestOwn(q)
-		if !m.isFresh(q.vhost, &r) {
+		r := q.takeOldestOwn(&m.context)
+		if !q.vhost.isFresh(&m.context, &r) {
 			old++
 		}
-		m.deadLetter(q, &r, reasonMaxLength)
+		m.deadLetter(q, &r, annotation.MaxLength)
 	}
 }
 
 // refuses reports whether the queue is full and its overflow mode rejects new messages. Messages that
 // the broker is late to remove must not keep new ones out.
 func (q *queue) refuses(body uint64) bool {
-	return q.set.overflow != dropHead && q.full(body) && (!q.vhost.inBurst() || q.overdueLane() == nil)
+	return q.set.Overflow != settings.DropHead && q.full(body) && (!q.vhost.inBurst() || q.overdueLane() == nil)
 }
 
 // full reports whether a queue has no room for one more message.
 func (q *queue) full(body uint64) bool {
-	return (q.set.maxLength != none && q.limitedLength() >= q.set.maxLength) ||
-		(q.set.maxBytes != none && q.limitedBytes()+body > uint64(q.set.maxBytes))
+	return (q.set.MaxLength != none && q.limitedLength() >= q.set.MaxLength) ||
+		(q.set.MaxBytes != none && q.limitedBytes()+body > uint64(q.set.MaxBytes))
 }
 
 // abandonedExpiry is how many milliseconds a transient queue may stay unused after a node's
@@ -287,34 +290,34 @@ func (v *vhost) expiresAbandoned() bool {
 }
 
 // use records that a client has used a queue, which restarts or cancels its expiry.
-func (m *Machine) use(q *queue) {
-	m.setOverstay(q, 0)
+func (q *queue) use(cx *context) {
+	q.setOverstay(cx, 0)
 	switch {
-	case q.set.expires != none:
-		m.countDownFrom(q, m.header.Stamp)
-	case q.Used != 0 && m.has(feature.AbandonedQueuesExpire):
+	case q.set.Expires != none:
+		q.countDownFrom(cx, cx.header.Stamp)
+	case q.Used != 0 && cx.has(feature.AbandonedQueuesExpire):
 		q.Used = 0
-		m.touch(q)
+		cx.touch(q)
 	}
 }
 
 // spare restarts the countdown to an unused queue's deletion.
-func (m *Machine) spare(q *queue) {
-	if q.set.expires != none || (q.Used != 0 && m.has(feature.AbandonedQueuesExpire)) {
-		m.countDownFrom(q, m.header.Stamp)
+func (q *queue) spare(cx *context) {
+	if q.set.Expires != none || (q.Used != 0 && cx.has(feature.AbandonedQueuesExpire)) {
+		q.countDownFrom(cx, cx.header.Stamp)
 	}
 }
 
 // doubt starts the expiry of a transient queue without consumers after a node's restart. Its client
 // may never return, since RabbitMQ deletes such a queue at a restart.
-func (m *Machine) doubt(q *queue) {
+func (q *queue) doubt(cx *context) {
 	if !q.vhost.expiresAbandoned() || q.vhost.fragmented() {
 		return
 	}
 	transient := !q.Durable && q.Owner == 0
-	expiring := q.set.expires != none || q.Used != 0
+	expiring := q.set.Expires != none || q.Used != 0
 	if transient && !expiring && q.consumers.len() == 0 {
-		m.countDownFrom(q, m.header.Stamp)
+		q.countDownFrom(cx, cx.header.Stamp)
 	}
 }
 
@@ -323,10 +326,10 @@ func (q *queue) unusedFor() int64 {
 	switch {
 	case q.consumers.len() > 0, q.keepsRestored(), q.awaitsRestored():
 		return none
-	case q.set.expires == none && q.Used != 0 && q.vhost.expiresAbandoned():
+	case q.set.Expires == none && q.Used != 0 && q.vhost.expiresAbandoned():
 		return abandonedExpiry
 	}
-	return q.set.expires
+	return q.set.Expires
 }
 
 func (q *queue) unusedTooLong() bool {
@@ -353,7 +356,7 @@ func (q *queue) deadline() int64 {
 	}
 	sooner(q.slack().Ends)
 	if q.notes.Len() > 0 && !q.lettersPaused() {
-		q.ready.heads(func(r ready.Ref) { sooner(q.expiresAt(&r)) })
+		q.ready.Heads(func(r ready.Ref) { sooner(q.expiresAt(&r)) })
 	}
 	if wait := q.unusedFor(); wait != none {
 		sooner(max(q.Used+wait, 1))
@@ -367,25 +370,25 @@ func (q *queue) deadline() int64 {
 // due continues deferred deliveries, deletes the queue if it has expired, or else drops overflowing
 // and expired messages.
 func (q *queue) due(m *Machine) {
-	m.resumeLetters(q)
+	q.resumeLetters(&m.context)
 	m.expireSlack(q)
 	m.setNextTurn(q, 0)
 	if !q.gone && q.unusedTooLong() && m.has(feature.FairTimers) {
-		m.excuseQueue(q)
+		q.excuse(&m.context)
 	}
 	switch {
 	case q.gone:
 	case q.Behind:
-		m.catchUp(q)
+		q.catchUp(&m.context)
 	case q.unusedTooLong() && q.prolongsAlarm() && m.header.Stamp < q.Used+q.unusedFor()+graceMillis:
 		m.dropDue(q)
-		if q.overdueLane() == nil || q.set.deadLetters { // otherwise the next Tick drops more
+		if q.overdueLane() == nil || q.set.DeadLetters { // otherwise the next Tick drops more
 			m.setNextTurn(q, m.header.Stamp+shortCheckMillis)
 		}
 	case q.unusedTooLong() && m.has(feature.FairTimers) && !q.wantsRetained() && m.keepForLetters(q):
 	case q.unusedTooLong():
 		if m.deleteQueueLater(q) {
-			m.spare(q) // restart the expiry, so that the timer does not fire again during the deletion
+			q.spare(&m.context) // restart the expiry, so that the timer does not fire again during the deletion
 		} else {
 			m.deleteQueue(q)
 		}
@@ -403,25 +406,16 @@ func (m *Machine) dropDue(q *queue) {
 	if q.wantsRetained() {
 		m.sendRetained(q)
 	}
-	m.wait(q)
+	q.wait(&m.context)
 }
 
 // reason is why a message left its queue without being accepted.
-type reason uint8
-
-// The reasons for dead-lettering a message, named as in the x-death header.
-const (
-	reasonRejected reason = iota
-	reasonExpired
-	reasonMaxLength
-	reasonDeliveryLimit
-)
 
 // expireHead removes expired messages until the next one to deliver is live. It returns false if
 // the queue is empty or the work budget ran out.
 func (m *Machine) expireHead(q *queue) bool {
-	for q.ready.len() > 0 {
-		lane := q.ready.top()
+	for q.ready.Len() > 0 {
+		lane := q.ready.Top()
 		if !m.expireLane(q, lane, true) {
 			return false
 		}

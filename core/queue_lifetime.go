@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/internal/route"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -21,18 +22,18 @@ const (
 )
 
 // lifetimeOf returns the milliseconds until a message expires, at least 1, or 0 if it never does.
-func (m *Machine) lifetimeOf(q *queue, r *ready.Ref) int64 {
+func (q *queue) lifetimeOf(r *ready.Ref) int64 {
 	if at := q.expiresAt(r); at != 0 {
-		return max(at-m.header.Stamp, 1)
+		return max(at-q.vhost.header.Stamp, 1)
 	}
 	return 0
 }
 
 // restOfExpiration returns the unused part of a message's own TTL, which may be none. The TTL of the queue
 // that it leaves does not follow the message.
-func (m *Machine) restOfExpiration(q *queue, r *ready.Ref, own int64) int64 {
-	left := m.lifetimeOf(q, r)
-	if own == none || left == 0 || !m.has(feature.UnchangedMoves) {
+func (q *queue) restOfExpiration(r *ready.Ref, own int64) int64 {
+	left := q.lifetimeOf(r)
+	if own == none || left == 0 || !q.vhost.has(feature.UnchangedMoves) {
 		return own
 	}
 	waited := max(q.ttlOf(own)-left, 0)
@@ -40,8 +41,8 @@ func (m *Machine) restOfExpiration(q *queue, r *ready.Ref, own int64) int64 {
 }
 
 // hasForeignKey reports whether a publish names a queue that differs from its routing key.
-func (m *Machine) hasForeignKey(p *publication) bool {
-	return len(p.cmd.Queue) > 0 && !bytes.Equal(p.cmd.Queue, p.record.RoutingKey) && m.has(feature.UnchangedMoves)
+func (p *publication) hasForeignKey(cx *context) bool {
+	return len(p.cmd.Queue) > 0 && !bytes.Equal(p.cmd.Queue, p.record.RoutingKey) && cx.has(feature.UnchangedMoves)
 }
 
 // IsMover reports whether a consumer's encoded arguments begin with ArgumentMover. It counts only in
@@ -52,23 +53,23 @@ func IsMover(arguments []byte) bool {
 
 // sparesQueue reports whether the end of a consumer leaves its auto-delete queue in place. A mover
 // ends when the other broker fails, which must not delete durable messages.
-func (m *Machine) sparesQueue(c *consumer) bool {
+func (c *consumer) sparesQueue(cx *context) bool {
 	if s := c.channel.session; s.leased() && c.queue.Durable && c.queue.Owner == 0 {
 		// A close from before a promotion must not delete the messages that the new primary has confirmed.
 		if t := s.transcript; t.Again || (t.Promoted && t.Recovering) {
 			return true
 		}
 	}
-	return c.queue.AutoDelete && c.queue.Durable && IsMover(c.Arguments) && m.has(feature.UnchangedMoves)
+	return c.queue.AutoDelete && c.queue.Durable && IsMover(c.Arguments) && cx.has(feature.UnchangedMoves)
 }
 
 // describeToMover completes a delivery if its consumer has ArgumentMover.
-func (m *Machine) describeToMover(e *Effect, c *consumer, r *ready.Ref) {
-	if !IsMover(c.Arguments) || !m.has(feature.UnchangedMoves) {
+func (c *consumer) describeToMover(cx *context, e *Effect, r *ready.Ref) {
+	if !IsMover(c.Arguments) || !cx.has(feature.UnchangedMoves) {
 		return
 	}
 	var hidden message.Table
-	if left := m.lifetimeOf(c.queue, r); left != 0 {
+	if left := c.queue.lifetimeOf(r); left != 0 {
 		hidden = append(hidden, message.Field{Key: HeaderLifetime, Value: left})
 	}
 	if t := c.queue.vhost.annotationsOf(r.Number); t != nil && len(t.BCC) > 0 {
@@ -76,7 +77,7 @@ func (m *Machine) describeToMover(e *Effect, c *consumer, r *ready.Ref) {
 		for _, key := range t.BCC {
 			keys = append(keys, key)
 		}
-		hidden = append(hidden, message.Field{Key: copyHeaders[1], Value: keys})
+		hidden = append(hidden, message.Field{Key: route.CopyHeaders[1], Value: keys})
 	}
 	if hidden != nil {
 		extra := allocated(&e.Extra)
@@ -88,8 +89,8 @@ func (m *Machine) describeToMover(e *Effect, c *consumer, r *ready.Ref) {
 // message expires. Its value is that time in Unix milliseconds, which the record of a will cannot have.
 const RemarkExpires = "x-expires-at"
 
-func (m *Machine) describeExpiry(e *Effect, q *queue, r *ready.Ref) {
-	if at := q.expiresAt(r); at != 0 && m.has(feature.SubscribersSeeExpiry) {
+func (q *queue) describeExpiry(e *Effect, r *ready.Ref) {
+	if at := q.expiresAt(r); at != 0 && q.vhost.has(feature.SubscribersSeeExpiry) {
 		extra := allocated(&e.Extra)
 		extra.Remarks = message.AppendTable(slices.Clip(extra.Remarks), message.Table{{Key: RemarkExpires, Value: at}})
 	}

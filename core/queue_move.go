@@ -2,9 +2,9 @@ package core
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/annotation"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
@@ -32,7 +32,7 @@ func (m *Machine) applyMove(x *entry.Move) {
 		code, text = CodeNotImplemented,
 			fmt.Sprintf("messages cannot be moved from %s to '%s': streams do not support moves",
 				from.vhost.named("queue", from.Name), to.Name)
-	case !m.hasKeysFor(to, x.Messages):
+	case !to.hasKeysFor(&m.context, x.Messages):
 		code, text = CodePreconditionFailed,
 			to.vhost.named("queue", to.Name)+" has message groups, and the move has no keys for them: try again"
 	case !m.admitReports(to, from.Holds):
@@ -53,7 +53,7 @@ func (m *Machine) applyMove(x *entry.Move) {
 		if number&heldBack != 0 && m.has(feature.WaitingLetterRepair) {
 			m.steps += stepsSeek
 			switch letter := m.openDelayed(from.vhost, number&^heldBack); {
-			case !m.isLetterOf(from, letter):
+			case !letter.isLetterOf(&m.context, from):
 			case to.full(letter.Body):
 				left++
 			default:
@@ -63,20 +63,20 @@ func (m *Machine) applyMove(x *entry.Move) {
 			}
 			continue
 		}
-		switch r, ok := from.ready.take(&m.queuePool, number); {
+		switch r, ok := from.ready.Take(&m.queuePool, number); {
 		case !ok:
-		case m.isExpired(from, &r, false): // it expires in its current queue
-			from.ready.push(&m.queuePool, r)
+		case from.isExpired(&m.context, &r, false): // it expires in its current queue
+			from.ready.Push(&m.queuePool, r)
 		case to.full(from.bodyOf(&r)):
-			from.ready.push(&m.queuePool, r)
+			from.ready.Push(&m.queuePool, r)
 			left++
 		default:
-			m.taken(from, &r)
+			from.taken(&m.context, &r)
 			m.enqueueMoved(h, from, to, &r, head, nil)
 			moved++
 		}
 	}
-	m.wait(from) // the source may now have deliveries to make or a length limit to enforce
+	from.wait(&m.context) // the source may now have deliveries to make or a length limit to enforce
 	m.replyRepaired(h, entry.KindMove, to.Name, moved, left)
 }
 
@@ -101,59 +101,48 @@ func (m *Machine) enqueueMoved(h *channel, from, to *queue, r *ready.Ref, head [
 	v := from.vhost
 	meta := messageMeta{ttl: none, body: from.bodyOf(r)}
 	meta.keys, head = m.splitHead(head)
-	var p *annotationData
+	var p *annotation.Data
 	if t := v.annotationsOf(r.Number); t != nil {
-		p = t.annotationData
+		p = t.Data
 	}
 	if letter != nil { // without its death, a message that has expired would expire again at once
-		p = afterDeath(&letter.delayedRow, p)
+		p = letter.afterDeath(p)
 	}
 	if published := asPublished(head, &meta, p); published != nil {
 		p = published
 	}
 	if p != nil && p.Moved && m.has(feature.MovesEndCycles) {
-		p = p.redriven()
+		p = p.Redriven()
 	}
-	meta.ttl = m.restOfExpiration(from, r, meta.ttl)
+	meta.ttl = from.restOfExpiration(r, meta.ttl)
 	if p != nil {
 		meta.rank = rank{p.Priority, p.Lowest}
 	}
-	if !to.set.deadLetters && (p == nil || !p.Moved) {
+	if !to.set.DeadLetters && (p == nil || !p.Moved) {
 		p = nil // the destination never needs the routing data
 	}
-	m.freshen(v)
+	v.freshen(&m.context)
 	v.Messages++
 	m.touch(v)
 	n := ready.Ref{Number: v.Messages, Loc: r.Loc, Size: r.Size}
 	if t := v.tracedBy(r.Number); t != nil {
-		m.dies(t, from.ID, 1, n.Number)
+		t.dies(&m.context, from.ID, 1, n.Number)
 	}
 	m.putSideData(v, &n, 1, sideData{of: r.Number, queue: from.ID, annotations: p})
-	m.live.add(n.Loc, n.Size)
+	m.live.Add(n.Loc, n.Size)
 	m.enter(to, n, &meta)
 	m.dispose(v, from, r)
 }
 
-// redriven returns a dead letter's annotations after a move, from which its search for cycles starts again.
-func (t *annotationData) redriven() *annotationData {
-	p := *t
-	p.Spread = 0
-	p.Deaths = slices.Clone(t.Deaths)
-	for i := range p.Deaths {
-		p.Deaths[i].Redriven = true
-	}
-	return &p
-}
-
 // asPublished returns annotations that restore a moved message's original exchange, keys and
 // priority, and keep its dead-letter history. It returns nil if head is empty or malformed.
-func asPublished(head []byte, x *messageMeta, old *annotationData) *annotationData {
+func asPublished(head []byte, x *messageMeta, old *annotation.Data) *annotation.Data {
 	var r message.Record
 	if len(head) == 0 || message.ParseRecord(head, &r) != nil {
 		return nil
 	}
 	x.read(r.Properties, true)
-	p := annotationDataOf(&r, x.rank)
+	p := annotation.Of(&r, x.rank.priority, x.rank.lowest)
 	if old != nil {
 		p.Waited = old.Waited
 	}
@@ -166,72 +155,6 @@ func asPublished(head []byte, x *messageMeta, old *annotationData) *annotationDa
 		x.ttl = none // a former dead letter has lost its expiration
 	}
 	return p
-}
-
-// headOf returns the part of a message's record that is needed to move it to another queue: exchange, routing keys,
-// priority and expiration. Unless death is nil, the exchange and keys are the death's. It returns nil for a malformed record.
-func headOf(record []byte, death *Death) []byte {
-	var r message.Record
-	if message.ParseRecord(record, &r) != nil {
-		return nil
-	}
-	p, err := message.ParseProperties(r.Properties)
-	if err != nil {
-		return nil
-	}
-	short := message.Properties{
-		Set:        p.Set & (message.PropPriority | message.PropExpiration),
-		Priority:   p.Priority,
-		Expiration: p.Expiration,
-	}
-	headers, _ := message.ParseTable(p.Headers)
-	if death != nil {
-		r.Exchange = []byte(death.Exchange)
-		r.RoutingKey = []byte(death.Keys[0])
-		var cc []any
-		for _, key := range death.Keys[1:] {
-			cc = append(cc, key)
-		}
-		headers = message.Table{{Key: copyHeaders[0], Value: cc}}
-	}
-	var copies message.Table
-	for _, name := range copyHeaders {
-		if value, ok := headers.Get(name); ok {
-			copies = append(copies, message.Field{Key: name, Value: value})
-		}
-	}
-	if len(copies) > 0 {
-		short.Set |= message.PropHeaders
-		short.Headers = message.AppendTable(nil, copies)
-	}
-	return message.AppendRecord(nil, &message.Record{
-		Form:       message.FormAMQP091,
-		Exchange:   r.Exchange,
-		RoutingKey: r.RoutingKey,
-		Properties: message.AppendProperties(nil, &short),
-	})
-}
-
-func (m *Machine) applyQueuePause(x *entry.QueuePause) {
-	h := m.channelOf(&x.Ref)
-	if h == nil {
-		return
-	}
-	q, code, text := h.find(x.Name)
-	if code == CodeOK && q.stream != nil {
-		code, text = CodeNotImplemented, "a stream cannot be paused: "+q.vhost.named("queue", q.Name)
-	}
-	if code != CodeOK {
-		m.refuse(h, entry.KindQueuePause, code, text)
-		return
-	}
-	if q.Paused != x.Paused {
-		q.Paused = x.Paused
-		q.vhost.setPaused(q, q.Paused)
-		m.touch(q)
-		m.wait(q)
-	}
-	m.replyNamed(h, entry.KindQueuePause, false, q.Name, q.messages(), q.consumers.len())
 }
 
 // Revives reports whether a move to a queue gives the message the exchange and keys of a live message, so that the
@@ -265,12 +188,8 @@ func Cause(deaths []Death) Death {
 		return Death{}
 	}
 	last, before := deaths[0], deaths[min(1, len(deaths)-1)]
-	if !last.byConsumer() && before.byConsumer() && last.Queue != before.Queue && last.Redriven == before.Redriven {
+	if !last.ByConsumer() && before.ByConsumer() && last.Queue != before.Queue && last.Redriven == before.Redriven {
 		return before
 	}
 	return last
-}
-
-func (d Death) byConsumer() bool {
-	return d.Reason == reasonNames[reasonRejected] || d.Reason == reasonNames[reasonDeliveryLimit]
 }

@@ -3,6 +3,8 @@ package core
 import (
 	"cmp"
 	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // pausedListed is the number of a group's paused queues that are reported.
@@ -28,4 +30,26 @@ func (m *View) PausedQueues() (list []PausedQueue) {
 		}
 	}
 	return list
+}
+
+func (m *Machine) applyQueuePause(x *entry.QueuePause) {
+	h := m.channelOf(&x.Ref)
+	if h == nil {
+		return
+	}
+	q, code, text := h.find(x.Name)
+	if code == CodeOK && q.stream != nil {
+		code, text = CodeNotImplemented, "a stream cannot be paused: "+q.vhost.named("queue", q.Name)
+	}
+	if code != CodeOK {
+		m.refuse(h, entry.KindQueuePause, code, text)
+		return
+	}
+	if q.Paused != x.Paused {
+		q.Paused = x.Paused
+		q.vhost.setPaused(q, q.Paused)
+		m.touch(q)
+		q.wait(&m.context)
+	}
+	m.replyNamed(h, entry.KindQueuePause, false, q.Name, q.messages(), q.consumers.len())
 }

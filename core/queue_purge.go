@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
@@ -25,19 +26,19 @@ type pendingPurge struct {
 	list ready.List
 }
 
-func (x *pendingPurgeRow) code(c *rowCoder) {
-	c.u32(&x.Queue)
-	c.u32(&x.Lane)
-	if !c.hashing {
-		c.u32(&x.Last)
+func (x *pendingPurgeRow) code(c *codec.Coder) {
+	c.U32(&x.Queue)
+	c.U32(&x.Lane)
+	if !c.Hashing {
+		c.U32(&x.Last)
 	}
-	c.u64(&x.First)
+	c.U64(&x.First)
 }
 
 // code encodes or decodes the vhost's row. Before encoding, it copies the pending purges into the
 // row.
-func (v *vhost) code(c *rowCoder) {
-	if c.encoding {
+func (v *vhost) code(c *codec.Coder) {
+	if c.Encoding {
 		v.Remains = v.Remains[:0]
 		for _, x := range v.pendingPurges {
 			x.First = x.list.First()
@@ -50,23 +51,23 @@ func (v *vhost) code(c *rowCoder) {
 // clearQueue drops the ready messages.
 func (m *Machine) clearQueue(q *queue) {
 	if m.observer != nil {
-		q.ready.each(func(r ready.Ref) { m.observer.removed(q, r) })
+		q.ready.Each(func(r ready.Ref) { m.observer.removed(q, r) })
 	}
 	q.voidKeys()
 	if q.grouped() {
 		q.groups.Clear()
 	}
-	n := q.ready.len()
+	n := q.ready.Len()
 	q.vhost.ready -= uint64(n)
 	if n > m.clearLeft {
 		m.setAside(q)
 	} else {
 		m.clearLeft -= n
-		q.ready.each(func(r ready.Ref) {
+		q.ready.Each(func(r ready.Ref) {
 			m.fingerprint -= readyHash(q, &r)
 			m.dropMessage(q, &r)
 		})
-		q.ready.clear(&m.queuePool)
+		q.ready.Clear(&m.queuePool)
 	}
 	q.bytes = 0
 	q.bodies = 0
@@ -78,7 +79,7 @@ func (m *Machine) clearQueue(q *queue) {
 // setAside removes a queue's ready messages at once, and leaves freeing them to later Ticks.
 func (m *Machine) setAside(q *queue) {
 	v := q.vhost
-	q.ready.detach(func(lane int, list ready.List, last uint32) {
+	q.ready.Detach(func(lane int, list ready.List, last uint32) {
 		v.pendingPurges = append(v.pendingPurges, &pendingPurge{pendingPurgeRow{Queue: q.ID, Lane: uint32(lane), Last: last}, list})
 	})
 	m.touch(v)
@@ -101,18 +102,6 @@ func (m *Machine) drain() {
 	}
 }
 
-// drainVhost frees a vhost's pending purges, and its objects if it is deleted. It reports whether
-// it has finished.
-func (m *Machine) drainVhost(v *vhost) (done bool) {
-	m.touch(v)
-	if !m.drainPurges(v) || (v.Deleted && !m.takeApart(v)) {
-		return false
-	}
-	at, _ := searchVhost(m.draining, v.Vhost)
-	m.draining = slices.Delete(m.draining, at, at+1)
-	return true
-}
-
 // drainPurges frees a vhost's pending purges, and returns false if the budget ran out.
 func (m *Machine) drainPurges(v *vhost) bool {
 	for len(v.pendingPurges) > 0 {
@@ -123,66 +112,12 @@ func (m *Machine) drainPurges(v *vhost) bool {
 			}
 			r := x.list.Pop(&m.queuePool)
 			m.fingerprint -= refHash(v.Vhost, x.Queue, &r)
-			m.ends(StepDropped, v, &r, x.Queue, "")
+			v.ends(&m.context, StepDropped, &r, x.Queue, "")
 			m.dispose(v, v.queue[x.Queue], &r)
 		}
 		v.pendingPurges[0], v.pendingPurges = nil, v.pendingPurges[1:]
 		v.drained = append(v.drained, x)
 	}
-	return true
-}
-
-// takeApart frees the objects of a deleted vhost, and then the vhost. It reports whether it has
-// finished.
-func (m *Machine) takeApart(v *vhost) bool {
-	if len(v.deferred) > 0 {
-		return false
-	}
-	for ; v.queues.len() > 0; m.clearLeft-- {
-		q := v.queues.newest()
-		if m.clearLeft <= 0 || m.sliceSpent() || m.deleteQueueLater(q) {
-			return false
-		}
-		m.deleteQueue(q)
-		if !m.drainPurges(v) || v.tearingDown() {
-			return false
-		}
-	}
-	for ; v.delayed.len() > 0; m.clearLeft-- {
-		if m.clearLeft <= 0 {
-			return false
-		}
-		x := m.openDelayed(v, v.delayed.newest())
-		m.endDelay(x)
-		if m.observer != nil {
-			m.observer.focus(x.content(v))
-			m.observer.routing(IncidentDeleted, v, nil, "deleted with its vhost")
-		}
-		m.live.removeParts(x.Parts)
-		r := x.ref()
-		m.dispose(v, nil, &r)
-	}
-	for ; len(v.exchanges) > 0; m.clearLeft-- {
-		x := v.exchanges[len(v.exchanges)-1]
-		if m.clearLeft <= 0 || m.sliceSpent() || m.deleteExchangeLater(v, x) {
-			return false
-		}
-		m.deleteExchange(v, x)
-		if v.tearingDown() {
-			return false
-		}
-	}
-	if !m.drainKeys(v) || !m.drainStored(v) {
-		return false
-	}
-	v.ranking = nil
-	v.operatorRanking = nil
-	v.policies = withdraw(m, v.policies, func(*policy) bool { return true })
-	v.parameters = withdraw(m, v.parameters, func(*vhostParameter) bool { return true })
-	m.endPulls(v)
-	at, _ := searchVhost(m.vhosts, v.Vhost)
-	m.vhosts = slices.Delete(m.vhosts, at, at+1)
-	v.gone = true
 	return true
 }
 
@@ -200,8 +135,8 @@ func (v *vhost) pendingPurgeIn(queue, lane, chunk uint32) *pendingPurge {
 // linkPurges finishes loading a vhost's pending purges.
 func (m *Machine) linkPurges(v *vhost) error {
 	for _, x := range v.pendingPurges {
-		if q := v.queue[x.Queue]; q != nil && q.ready.has(int(x.Lane)) {
-			q.ready.lane(int(x.Lane)).Behind(x.Last)
+		if q := v.queue[x.Queue]; q != nil && q.ready.Has(int(x.Lane)) {
+			q.ready.Lane(int(x.Lane)).Behind(x.Last)
 		}
 		x.list.Loaded(&m.queuePool, x.First)
 		if x.list.First() != x.First {
@@ -219,7 +154,7 @@ func (m *Machine) linkPurges(v *vhost) error {
 func (c *checkpoint) pendingPurge(v *vhost) {
 	for _, list := range [][]*pendingPurge{v.drained, v.pendingPurges} {
 		for _, x := range list {
-			c.lane(chunkOwner{uint64(v.Vhost), uint64(x.Queue)}, uint64(x.Lane), &x.list)
+			c.lane(codec.ChunkOwner{uint64(v.Vhost), uint64(x.Queue)}, uint64(x.Lane), &x.list)
 		}
 	}
 	v.drained = nil

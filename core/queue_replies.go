@@ -18,8 +18,8 @@ const repliesPrefix = "amq.rabbitmq.reply-to."
 func isReplies(name string) bool { return strings.HasPrefix(name, repliesPrefix) }
 
 // toReplies reports whether a message is a direct reply.
-func (m *Machine) toReplies(r *message.Record) bool {
-	return m.has(feature.DirectReplyQueues) && len(r.Exchange) == 0 && isReplies(string(r.RoutingKey))
+func (g *groupWide) toReplies(r *message.Record) bool {
+	return g.has(feature.DirectReplyQueues) && len(r.Exchange) == 0 && isReplies(string(r.RoutingKey))
 }
 
 // declareReplies handles a declare of a direct reply-to queue, by which a responder checks that the

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
@@ -24,16 +25,16 @@ type copyRow struct {
 	Lenient  bool             // headerRow.Predates of the group in which the vhost was created
 }
 
-func (r *copyRow) code(c *rowCoder) {
-	c.u64(&r.Copy)
-	c.u64(&r.MoveOf)
-	c.u8((*uint8)(&r.Phase))
-	c.u8(&r.Imported.Section)
-	c.u64(&r.Imported.Object)
-	c.u64(&r.Imported.Part)
-	c.u64(&r.Imported.Item)
-	c.u64(&r.Staged)
-	c.boolean(&r.Lenient)
+func (r *copyRow) code(c *codec.Coder) {
+	c.U64(&r.Copy)
+	c.U64(&r.MoveOf)
+	c.U8((*uint8)(&r.Phase))
+	c.U8(&r.Imported.Section)
+	c.U64(&r.Imported.Object)
+	c.U64(&r.Imported.Part)
+	c.U64(&r.Imported.Item)
+	c.U64(&r.Staged)
+	c.Bool(&r.Lenient)
 }
 
 // suspended reports whether neither clients nor timers may change this copy of a moving vhost.
@@ -76,22 +77,6 @@ func (m *View) copyBy(k entry.CopyKey) *vhost {
 // MovingReason returns the error text for the clients of a vhost that moves.
 func MovingReason(vhost string) string {
 	return "vhost '" + vhost + "' is moving to another Raft group: connect again"
-}
-
-func (m *Machine) applyVhostPlace(x *entry.VhostPlace) {
-	s := &m.vhostRegistry
-	r := s.byID[x.ID]
-	if r == nil || r.Buried != 0 || r.Record != x.Was || !m.has(feature.VhostMoves) {
-		return
-	}
-	s.count(&r.registeredRow, -1)
-	r.Group = x.Group
-	r.Fragments = x.Fragments
-	r.Relocation = x.Relocation
-	s.count(&r.registeredRow, 1)
-	m.changedVhosts()
-	m.touch(r)
-	m.answerAccess(x.Kind(), 0, CodeOK, "") // every node reads the registry again
 }
 
 func (m *Machine) applyCopyStep(x *entry.CopyStep) {
@@ -220,7 +205,7 @@ func (m *Machine) applyCopyContent(x *entry.CopyContent, loc message.Loc) {
 	v.pendingPurges[0].list.Push(&m.queuePool, r)
 	v.Staged += uint64(r.Size)
 	m.fingerprint += refHash(v.Vhost, 0, &r)
-	m.live.add(r.Loc, r.Size)
+	m.live.Add(r.Loc, r.Size)
 	m.steps += stepsDecode
 	m.touch(v)
 }
@@ -256,7 +241,7 @@ func (m *View) Copies(id string) (list []CopyInfo) {
 		if !wanted || v.Deleted || v.restoring() {
 			continue
 		}
-		mode := v.modeSources(m.clusterMode()).confirm(v.Name).Mode
+		mode := v.modeSources(m.clusterMode()).Confirm(v.Name).Mode
 		x := CopyInfo{
 			CopyKey: entry.CopyKey{ID: v.ID, Copy: v.Copy}, Vhost: v.Vhost, Move: v.MoveOf, Phase: v.Phase, Still: v.still(),
 			Sync: mode == ConfirmSync, Messages: v.ready + v.unacked + uint64(v.delayed.len()), Unacknowledged: v.unacked,

@@ -1,6 +1,9 @@
 package core
 
-import "github.com/understudy-mq/understudy/core/message"
+import (
+	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/message"
+)
 
 // This file exports and imports the state that only the exact sessions of a moving vhost have.
 
@@ -46,7 +49,7 @@ func (in *importer) page() {
 	}
 	p.Session = s.ID
 	s.transcript.addPage(p)
-	in.m.live.addParts(p.Contents)
+	in.m.live.AddParts(p.Contents)
 	in.m.touch(p)
 }
 
@@ -69,7 +72,7 @@ func (e *exporter) uncommitted() bool {
 	return e.eachExactChannel(func(h *channel) bool {
 		return byIndex(e, h.Pending, &e.at.Item, func(p pending) {
 			e.owned(h.session, &p)
-			e.u16(&h.Number)
+			e.U16(&h.Number)
 			e.Contents = append(e.Contents, message.Part{Loc: p.Loc, Size: p.Size})
 			e.Contents = append(e.Contents, p.Parts...)
 		})
@@ -80,7 +83,7 @@ func (in *importer) uncommitted() {
 	var p pending
 	var number uint16
 	s := in.owned(&p)
-	in.u16(&number)
+	in.U16(&number)
 	loc, staged := in.v.staged(p.Loc)
 	if !in.need(staged && s != nil && s.channel(number) != nil) || !in.locate(p.Parts) {
 		return
@@ -92,8 +95,8 @@ func (in *importer) uncommitted() {
 	h := s.channel(number)
 	h.Pending = append(h.Pending, p)
 	s.pending += int32(p.weight())
-	in.m.live.add(uint64(p.Loc), p.Size)
-	in.m.live.addParts(p.Parts)
+	in.m.live.Add(uint64(p.Loc), p.Size)
+	in.m.live.AddParts(p.Parts)
 	in.m.touch(h)
 }
 
@@ -112,9 +115,9 @@ type keptPart struct {
 	parts   []message.Part
 }
 
-func (x *keptPart) code(c *rowCoder) {
-	c.u16(&x.channel)
-	c.parts(&x.parts)
+func (x *keptPart) code(c *codec.Coder) {
+	c.U16(&x.channel)
+	c.Parts(&x.parts)
 }
 
 func (in *importer) keptPart() {
@@ -127,6 +130,6 @@ func (in *importer) keptPart() {
 	h.Parts = append(h.Parts, x.parts...)
 	h.PartBytes += uint64(partsBytes(x.parts))
 	h.KeptParts = uint32(len(h.Parts))
-	in.m.live.addParts(x.parts)
+	in.m.live.AddParts(x.parts)
 	in.m.touch(h)
 }

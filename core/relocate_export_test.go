@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
@@ -69,11 +70,11 @@ func (d *description) message(r ready.Ref, parts ...message.Part) string {
 
 // encoded returns a row without its locations and its first field, which is its vhost or session.
 func encoded(r codable) string {
-	c := rowCoder{encoding: true, hashing: true}
+	c := codec.Coder{Encoding: true, Hashing: true}
 	r.code(&c)
-	c.encoding = false
-	c.u64(new(uint64))
-	return fmt.Sprintf("%T %q", r, c.buf)
+	c.Encoding = false
+	c.U64(new(uint64))
+	return fmt.Sprintf("%T %q", r, c.Buf)
 }
 
 func (d *description) object(o object) {
@@ -93,7 +94,7 @@ func (d *description) object(o object) {
 		row.reserveRow = reserveRow{}
 		row.GroupTurns = min(row.GroupTurns, 1) // message groups get new turns
 		d.add(encoded(&row), d.name(x.Owner), d.name(x.Maker), *x.set)
-		x.ready.each(func(r ready.Ref) { d.add(x.Name, d.message(r)) })
+		x.ready.Each(func(r ready.Ref) { d.add(x.Name, d.message(r)) })
 		x.notes.Each(func(n ready.Note) { d.add(x.Name, n.Number, n.Expires, n.Body, n.Group) })
 	case *consumer:
 		row := x.consumerRow
@@ -159,12 +160,12 @@ func TestExcerptsLookAsTheirFormatSays(t *testing.T) {
 	var now strings.Builder
 	level := m.header.Level
 	m.header.Level = uint64(feature.ExactResume) - 1 // the vhost's row has no origin yet
-	older := &exporter{rowCoder: rowCoder{encoding: true}, m: &m.View, v: m.vhosts[0], at: &entry.CopyCursor{}}
+	older := &exporter{Coder: codec.Coder{Encoding: true}, m: &m.View, v: m.vhosts[0], at: &entry.CopyCursor{}}
 	older.vhost()
-	fmt.Fprintf(&now, "section 0 %x\n", older.buf)
+	fmt.Fprintf(&now, "section 0 %x\n", older.Buf)
 	m.header.Level = level
 	for number, s := range sections {
-		e := &exporter{rowCoder: rowCoder{encoding: true}, m: &m.View, v: m.vhosts[0], at: &entry.CopyCursor{Section: uint8(number)}}
+		e := &exporter{Coder: codec.Coder{Encoding: true}, m: &m.View, v: m.vhosts[0], at: &entry.CopyCursor{Section: uint8(number)}}
 		e.Move = 1
 		s.export(e)
 		if number > sectionOfContents+4 { // the sections of subscriber sessions
@@ -172,11 +173,11 @@ func TestExcerptsLookAsTheirFormatSays(t *testing.T) {
 			*e.at = entry.CopyCursor{Section: uint8(number)}
 			s.export(e)
 		}
-		fmt.Fprintf(&now, "section %d %x\n", number, e.buf)
+		fmt.Fprintf(&now, "section %d %x\n", number, e.Buf)
 	}
-	var kept rowCoder
-	kept.encoding = true
+	var kept codec.Coder
+	kept.Encoding = true
 	(&keptPart{300, []message.Part{{Loc: 301, Size: 302}}}).code(&kept)
-	fmt.Fprintf(&now, "a kept piece %x\n", kept.buf)
+	fmt.Fprintf(&now, "a kept piece %x\n", kept.Buf)
 	golden.Check(t, "testdata/excerpts.golden", now.String())
 }

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
@@ -20,10 +21,10 @@ func (e *exporter) notes() bool {
 				return false
 			}
 			e.item(stepsImport)
-			e.u32(&q.ID)
-			e.rowCoder.note(&x)
+			e.U32(&q.ID)
+			e.Coder.Note(&x)
 			if q.grouped() {
-				e.u64(&x.Group) // the groups get new turns, in the order of their messages
+				e.U64(&x.Group) // the groups get new turns, in the order of their messages
 			}
 			e.at.Item = x.Number
 		}
@@ -34,19 +35,19 @@ func (e *exporter) notes() bool {
 // queueByID returns nil for an unknown queue.
 func (in *importer) queueByID() *queue {
 	var id uint32
-	in.u32(&id)
+	in.U32(&id)
 	return in.v.queueByID(id)
 }
 
 func (in *importer) note() {
 	var x ready.Note
 	q := in.queueByID()
-	in.rowCoder.note(&x)
+	in.Coder.Note(&x)
 	if q != nil && q.grouped() {
-		in.u64(&x.Group)
+		in.U64(&x.Group)
 	}
 	if in.need(q != nil) {
-		in.m.addNote(q, &ready.Ref{}, x)
+		q.addNote(&in.m.context, &ready.Ref{}, x)
 		in.m.touch(q)
 	}
 }
@@ -54,8 +55,8 @@ func (in *importer) note() {
 func (e *exporter) ready() bool {
 	var page [64]ready.Ref
 	return e.eachQueue(func(q *queue) bool {
-		for q.ready.len() > 0 && q.ready.has(int(e.at.Part)) {
-			refs := q.ready.lane(int(e.at.Part)).AppendAfter(page[:0], e.at.Item, len(page))
+		for q.ready.Len() > 0 && q.ready.Has(int(e.at.Part)) {
+			refs := q.ready.Lane(int(e.at.Part)).AppendAfter(page[:0], e.at.Item, len(page))
 			if len(refs) == 0 {
 				e.at.Part++
 				e.at.Item = 0
@@ -65,7 +66,7 @@ func (e *exporter) ready() bool {
 					return false
 				}
 				e.item(stepsImport + e.v.groupSteps())
-				e.u32(&q.ID)
+				e.U32(&q.ID)
 				e.reference(&refs[i])
 				e.at.Item = refs[i].Number
 			}
@@ -80,7 +81,7 @@ func (in *importer) ready() {
 		return
 	}
 	if r, ok := in.reference(); ok {
-		in.m.enqueue(q, r)
+		q.enqueue(&in.m.context, r)
 	}
 }
 
@@ -110,11 +111,11 @@ type deliveryRow struct {
 	queue, consumer uint32
 }
 
-func (d *deliveryRow) code(c *rowCoder) {
-	c.u16(&d.channel)
-	c.u64(&d.tag)
-	c.u32(&d.queue)
-	c.u32(&d.consumer)
+func (d *deliveryRow) code(c *codec.Coder) {
+	c.U16(&d.channel)
+	c.U64(&d.tag)
+	c.U32(&d.queue)
+	c.U32(&d.consumer)
 }
 
 func (in *importer) delivery() {
@@ -145,7 +146,7 @@ func (in *importer) delivery() {
 		v.unacked++
 		q.flying += v.sizeOf(&ref)
 		if q.grouped() {
-			m.holdGroup(q, h, &r)
+			q.holdGroup(&m.context, h, &r)
 		}
 		m.touch(q)
 	}
@@ -181,9 +182,9 @@ func (in *importer) delayed() {
 	if row.Annotations.Vhost != 0 {
 		row.Annotations.Vhost = row.Vhost
 	}
-	in.m.live.addParts(row.Parts)
+	in.m.live.AddParts(row.Parts)
 	x := in.v.addDelayed(row)
-	in.m.delayGroup(x)
+	x.delayGroup(&in.m.context)
 	in.m.touch(x)
 }
 
@@ -196,21 +197,21 @@ type movedRef struct {
 	traced *tracedRow
 }
 
-func (x *movedRef) code(c *rowCoder) {
-	c.u64(&x.Number)
-	c.u64(&x.Loc)
-	c.u32(&x.Size)
-	c.u32(&x.Flags)
+func (x *movedRef) code(c *codec.Coder) {
+	c.U64(&x.Number)
+	c.U64(&x.Loc)
+	c.U32(&x.Size)
+	c.U32(&x.Flags)
 	if x.Flags&flagInPieces != 0 {
-		c.parts(&x.parts)
+		c.Parts(&x.parts)
 	}
 	if x.Flags&flagSideData != 0 {
-		c.strs(&x.sides)
+		c.Texts(&x.sides)
 	}
 	traced := x.traced != nil
-	c.boolean(&traced)
+	c.Bool(&traced)
 	if traced {
-		if !c.encoding {
+		if !c.Encoding {
 			x.traced = &tracedRow{}
 		}
 		x.traced.code(c)
@@ -227,33 +228,33 @@ func (e *exporter) reference(r *ready.Ref) {
 			continue
 		}
 		if o := side.find(e.v, r.Number); o != nil {
-			c := rowCoder{buf: o.key(nil)[:1], encoding: true}
+			c := codec.Coder{Buf: o.key(nil)[:1], Encoding: true}
 			o.code(&c)
-			x.sides = append(x.sides, string(c.buf))
-			e.steps += stepsRow + len(c.buf)
+			x.sides = append(x.sides, string(c.Buf))
+			e.steps += stepsRow + len(c.Buf)
 		}
 	}
 	if t := e.v.tracedBy(r.Number); t != nil {
 		x.traced = &t.tracedRow
 		e.steps += stepsObject + len(t.Attempts)
 	}
-	x.code(&e.rowCoder)
+	x.code(&e.Coder)
 }
 
 // reference adds a reference to a message whose content the moving vhost's new copy has received.
 // The caller must store the reference. It changes nothing if a content is missing.
 func (in *importer) reference() (ready.Ref, bool) {
 	var x movedRef
-	x.code(&in.rowCoder)
+	x.code(&in.Coder)
 	m, v := in.m, in.v
 	loc, ok := v.staged(message.Loc(x.Loc))
 	if !in.need(ok) || !in.locate(x.parts) {
 		return x.Ref, false
 	}
 	x.Loc = uint64(loc)
-	m.live.add(x.Loc, x.Size)
+	m.live.Add(x.Loc, x.Size)
 	if len(x.parts) > 0 && v.contents.of[x.Number] == nil {
-		m.live.addParts(x.parts)
+		m.live.AddParts(x.parts)
 		contentTable{}.lay(m, v, x.Number, 0, sideData{parts: x.parts})
 	}
 	m.openAnnotations(v, x.Number)
@@ -274,7 +275,7 @@ func (in *importer) locate(parts []message.Part) bool {
 		parts[i].Loc = loc
 		in.need(ok)
 	}
-	return in.err == nil
+	return in.Err == nil
 }
 
 // countSideRow counts an imported reference in one of its message's optional rows, such as its
@@ -284,12 +285,12 @@ func (in *importer) countSideRow(side sideTable, x *movedRef) {
 		if side.find(in.v, x.Number) != nil || !in.need(text != "") {
 			break
 		}
-		theirs := rowCoder{buf: []byte(text[1:])}
-		ours := rowCoder{encoding: true}
+		theirs := codec.Coder{Buf: []byte(text[1:])}
+		ours := codec.Coder{Encoding: true}
 		new(sideRow).codeSide(&theirs)
 		(&sideRow{Vhost: in.v.Vhost, Number: x.Number}).codeSide(&ours)
-		c := rowCoder{buf: append(ours.buf, theirs.buf...)}
-		if side.load(in.m, table(text[0]), &c) && in.need(c.err == nil) {
+		c := codec.Coder{Buf: append(ours.Buf, theirs.Buf...)}
+		if side.load(in.m, codec.Table(text[0]), &c) && in.need(c.Err == nil) {
 			side.find(in.v, x.Number).state().stored = false
 		}
 	}

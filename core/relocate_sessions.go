@@ -17,16 +17,16 @@ func (e *exporter) sessionKey(s *session) {
 	if s != nil {
 		k = sessionKey{s.principal(), s.Key}
 	}
-	e.str(&k.principal)
-	e.str(&k.key)
+	e.Text(&k.principal)
+	e.Text(&k.key)
 	e.steps += len(k.principal) + len(k.key)
 }
 
 // sessionByKey decodes a session's key, and returns the session or nil.
 func (in *importer) sessionByKey() *session {
 	var k sessionKey
-	in.str(&k.principal)
-	in.str(&k.key)
+	in.Text(&k.principal)
+	in.Text(&k.key)
 	return in.v.byKey[k]
 }
 
@@ -109,7 +109,7 @@ func (e *exporter) consumers() bool {
 	return e.eachQueue(func(q *queue) bool {
 		return byIndex(e, q.consumers.live(), &e.at.Item, func(c *consumer) {
 			e.owned(c.channel.session, &c.consumerRow)
-			e.boolean(new(q.Active == c.Number))
+			e.Bool(new(q.Active == c.Number))
 			e.steps += len(c.channel.consumers) / pointersMoved
 		})
 	})
@@ -118,7 +118,7 @@ func (e *exporter) consumers() bool {
 func (in *importer) consumer() {
 	c, active := &consumer{}, false
 	s := in.owned(c)
-	in.boolean(&active)
+	in.Bool(&active)
 	q := in.v.queue[c.Queue]
 	if !in.need(s != nil && q != nil && s.channel(c.Channel) != nil) {
 		return
@@ -127,7 +127,7 @@ func (in *importer) consumer() {
 	c.Session = s.ID
 	h := s.channel(c.Channel)
 	at, _ := slices.BinarySearchFunc(h.consumers, c, func(a, b *consumer) int { return cmp.Compare(a.Number, b.Number) })
-	in.m.linkConsumer(c, q, h)
+	c.link(&in.m.context, q, h)
 	h.consumers = slices.Insert(h.consumers[:len(h.consumers)-1], at, c)
 	if active {
 		q.Active = c.Number

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
@@ -92,7 +93,7 @@ type Excerpt struct {
 func (x *Excerpt) Last() bool { return x.Next.Section == sectionEnd }
 
 type exporter struct {
-	rowCoder
+	codec.Coder
 	ExcerptRequest
 	Excerpt
 	m     *View
@@ -107,7 +108,7 @@ func (m *View) Excerpt(r ExcerptRequest) Excerpt {
 	if v == nil || (r.Move != 0 && (v.MoveOf != r.Move || !v.still())) {
 		return Excerpt{}
 	}
-	e := &exporter{rowCoder: rowCoder{encoding: true}, ExcerptRequest: r, Excerpt: Excerpt{Found: true, Next: r.From}, m: m, v: v}
+	e := &exporter{Coder: codec.Coder{Encoding: true}, ExcerptRequest: r, Excerpt: Excerpt{Found: true, Next: r.From}, m: m, v: v}
 	e.at = &e.Next
 	end := uint8(len(sections))
 	switch r.Scope {
@@ -123,7 +124,7 @@ func (m *View) Excerpt(r ExcerptRequest) Excerpt {
 		e.at.Section = sectionEnd
 	}
 	if r.Move != 0 {
-		e.State = e.buf
+		e.State = e.Buf
 	}
 	return e.Excerpt
 }
@@ -132,19 +133,19 @@ func (e *exporter) full() bool { return e.steps >= e.m.budget.slice/2 || e.Obsta
 
 // item starts an exported object by writing the number of its kind.
 func (e *exporter) item(steps int) {
-	e.buf = append(e.buf, e.at.Section)
+	e.Buf = append(e.Buf, e.at.Section)
 	e.steps += steps
 }
 
 // codable is a row that can encode and decode itself.
-type codable interface{ code(*rowCoder) }
+type codable interface{ code(*codec.Coder) }
 
 // row appends a row with its length, since a row may end with optional fields.
 func (e *exporter) row(r codable) {
-	c := rowCoder{encoding: true}
+	c := codec.Coder{Encoding: true}
 	r.code(&c)
-	e.bytes(&c.buf)
-	e.steps += stepsRow + len(c.buf)*stepsByte
+	e.Bytes(&c.Buf)
+	e.steps += stepsRow + len(c.Buf)*stepsByte
 }
 
 // object exports an object that consists of one row.
@@ -196,7 +197,7 @@ func (e *exporter) eachSession(export func(*session) (done bool)) bool {
 
 // importer adds exported objects to the new copy of a moving vhost. It adds nothing after an error.
 type importer struct {
-	rowCoder
+	codec.Coder
 	m *Machine
 	v *vhost
 }
@@ -206,17 +207,17 @@ func (m *Machine) applyCopyState(x *entry.CopyState) {
 	if v == nil || v.Phase != entry.CopyArriving || v.Imported != x.From {
 		return
 	}
-	in := &importer{rowCoder{buf: x.State}, m, v}
-	for len(in.buf) > 0 {
+	in := &importer{codec.Coder{Buf: x.State}, m, v}
+	for len(in.Buf) > 0 {
 		var number uint8
-		in.u8(&number)
+		in.U8(&number)
 		if in.need(int(number) < len(sections)) {
 			sections[number].add(in)
 		}
 	}
 	v.Imported = x.To
 	m.touch(v)
-	if in.err != nil {
+	if in.Err != nil {
 		v.Imported.Section = sectionBroken
 	} else if x.To.Section == sectionEnd {
 		m.setPhase(v, entry.CopyArrived)
@@ -226,15 +227,15 @@ func (m *Machine) applyCopyState(x *entry.CopyState) {
 // need fails the import unless a condition holds, and reports whether the import continues.
 func (in *importer) need(holds bool) bool {
 	if !holds {
-		in.fail("an excerpt does not fit its copy")
+		in.Fail("an excerpt does not fit its copy")
 	}
-	return in.err == nil
+	return in.Err == nil
 }
 
 // row decodes a row, and reports whether the import continues.
 func (in *importer) row(r codable) bool {
-	c := rowCoder{buf: in.view()}
+	c := codec.Coder{Buf: in.View()}
 	in.m.steps += stepsObject
 	r.code(&c)
-	return in.need(c.err == nil && len(c.buf) == 0)
+	return in.need(c.Err == nil && len(c.Buf) == 0)
 }

@@ -2,9 +2,10 @@ package core
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/settings"
+	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -25,7 +26,7 @@ func (e *exporter) vhost() bool {
 	switch {
 	case v.fragmented():
 		e.Obstacle = "it is fragmented, and fragments stay in their groups"
-	case e.Fragmented && v.QueueType == queueTypeStream:
+	case e.Fragmented && v.QueueType == settings.TypeStream:
 		e.Obstacle = "its default queue type is stream, which a fragmented vhost does not support"
 	}
 	e.object(&vhostRow{
@@ -61,7 +62,7 @@ func (in *importer) vhost() {
 	// The messages count as pulled, so that a fragment's share of a length limit drops none.
 	v.pulls.Pulled = max(v.pulls.Pulled, row.Messages)
 	v.PulledAtLoss = row.OwnAtLoss
-	v.pulls.PulledTimes.note(v.pulls.Pulled, in.m.header.Stamp)
+	v.pulls.PulledTimes.Note(v.pulls.Pulled, in.m.header.Stamp)
 	in.m.touch(v.pulls)
 }
 
@@ -79,17 +80,7 @@ func (in *importer) policy() {
 		return
 	}
 	p.Vhost = v.Vhost
-	in.m.insertPolicy(v, len(v.policies), p)
-}
-
-// insertPolicy adds a policy at an index of the list of a vhost that has no queue or exchange yet.
-func (m *Machine) insertPolicy(v *vhost, at int, p *policy) {
-	v.policies = slices.Insert(v.policies, at, p)
-	list := v.rankingOf(p.Operator)
-	rank, _ := slices.BinarySearchFunc(*list, p, byRank)
-	*list = slices.Insert(*list, rank, p)
-	m.steps += p.compileSteps() + v.matchOwn(p)
-	m.touch(p)
+	v.insertPolicy(&in.m.context, len(v.policies), p)
 }
 
 func (e *exporter) exchanges() bool {
@@ -188,7 +179,7 @@ func (in *importer) binding() {
 		return
 	}
 	b.Vhost = v.Vhost
-	if v.binding[bindingIdentity(&b.bindingRow, tableOf(b.Arguments))] == nil && in.need(v.linkBinding(b) == nil) {
+	if v.binding[bindingIdentity(&b.bindingRow, message.TableOf(b.Arguments))] == nil && in.need(v.linkBinding(b) == nil) {
 		v.configureBinding(b)
 		in.m.touch(b)
 	}

@@ -22,13 +22,13 @@ func (m *Machine) applyRemove(x *entry.Remove) {
 		m.refuse(h, x.Kind(), code, text)
 		return
 	}
-	m.steps += stepsSeek + len(q.ready.more)*stepsVisit
+	m.steps += stepsSeek + (q.ready.Count()-1)*stepsVisit
 	removed := 0
-	if r, ok := q.ready.take(&m.queuePool, x.Number); ok {
+	if r, ok := q.ready.Take(&m.queuePool, x.Number); ok {
 		m.observeRemoval(h, q, &r, "removed from its queue")
-		m.taken(q, &r)
+		q.taken(&m.context, &r)
 		m.dropMessage(q, &r)
-		m.wait(q) // an expired message may have reached the head
+		q.wait(&m.context) // an expired message may have reached the head
 		removed = 1
 	}
 	m.replyRepaired(h, x.Kind(), q.Name, removed, 0)
@@ -36,7 +36,7 @@ func (m *Machine) applyRemove(x *entry.Remove) {
 
 // dropMessage ends a message that has left its queue and goes nowhere.
 func (m *Machine) dropMessage(q *queue, r *ready.Ref) {
-	m.ends(StepDropped, q.vhost, r, q.ID, "")
+	q.vhost.ends(&m.context, StepDropped, r, q.ID, "")
 	m.dispose(q.vhost, q, r)
 }
 
@@ -57,7 +57,7 @@ func (m *Machine) applyDelayEnd(cmd *entry.DelayEnd) {
 	m.steps += stepsSeek
 	ended := 1
 	switch x := m.openDelayed(h.session.vhost, cmd.Delay); {
-	case !cmd.Release && m.isLetterOf(q, x):
+	case !cmd.Release && x.isLetterOf(&m.context, q):
 		m.observeRemoval(h, q, new(x.ref()), "removed while it was "+x.purpose())
 		m.endLetter(q, x)
 		m.dropMessage(q, new(x.ref()))
@@ -74,13 +74,13 @@ func (m *Machine) applyDelayEnd(cmd *entry.DelayEnd) {
 func (x *delayed) number() uint64 { return x.ID }
 
 // isLetterOf reports whether x is a dead letter that waits in q, and that an operator may take. Both may be nil.
-func (m *Machine) isLetterOf(q *queue, x *delayed) bool {
-	return q != nil && x != nil && x.holdingState() == HoldingLetter && x.Queue == q.ID && m.has(feature.WaitingLetterRepair)
+func (x *delayed) isLetterOf(cx *context, q *queue) bool {
+	return q != nil && x != nil && x.holdingState() == HoldingLetter && x.Queue == q.ID && cx.has(feature.WaitingLetterRepair)
 }
 
 // endLetter ends the wait of a dead letter that an operator takes from its queue.
 func (m *Machine) endLetter(q *queue, x *delayed) {
-	m.endDelay(x)
+	x.end(&m.context)
 	m.wakeAfterRead(q)
 }
 
@@ -103,14 +103,14 @@ func (m *Machine) releaseDelayed(h *channel, q *queue, x *delayed) {
 // cancelDelayed deletes a delayed message. q is nil for a message at a delayed exchange.
 func (m *Machine) cancelDelayed(h *channel, q *queue, x *delayed) {
 	m.observeRepair(h, q, Incident{Kind: IncidentDeleted, Content: x.content(x.vhost)}, "cancelled while it was "+x.purpose())
-	m.endDelay(x)
+	x.end(&m.context)
 	if q != nil {
 		m.dropMessage(q, new(x.ref()))
 		return
 	}
-	m.strays(x)
-	m.live.removeParts(x.Parts)
-	m.live.remove(uint64(x.Loc), x.Size)
+	x.strays(&m.context)
+	m.live.RemoveParts(x.Parts)
+	m.live.Remove(uint64(x.Loc), x.Size)
 }
 
 // observeRemoval reports that a channel's user has removed a message from its queue.

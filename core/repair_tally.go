@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -18,11 +19,11 @@ type sessionTally struct {
 // talliesMax is the number of tallies that a vhost keeps.
 const talliesMax = 16
 
-func (t *sessionTally) code(c *rowCoder) {
-	c.u64(&t.Action)
-	c.u64(&t.Session)
-	c.u32(&t.Count)
-	c.boolean(&t.Purges)
+func (t *sessionTally) code(c *codec.Coder) {
+	c.U64(&t.Action)
+	c.U64(&t.Session)
+	c.U32(&t.Count)
+	c.Bool(&t.Purges)
 }
 
 // applyTally begins a session's tally, which absorbs those of the action's ended sessions.

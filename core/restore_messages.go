@@ -6,7 +6,11 @@ import (
 	"math"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/groupkey"
 	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/internal/restoreplan"
+	"github.com/understudy-mq/understudy/core/internal/route"
+	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -18,7 +22,7 @@ import (
 type restored struct {
 	Content
 	body uint64 // the size of the whole body
-	keys keyedMessage
+	keys groupkey.Message
 }
 
 // restoredBacklog is what a restore has put into a queue with a length limit or x-expires. The queue may exceed its limits,
@@ -31,13 +35,13 @@ type restoredBacklog struct {
 }
 
 // addRestored adds a message that is about to enter a queue to its restoredBacklog.
-func (m *Machine) addRestored(q *queue, number, body uint64) {
-	if (q.trims || q.set.expires != none) && m.has(feature.RestoredMessagesStay) {
+func (q *queue) addRestored(cx *context, number, body uint64) {
+	if (q.trims || q.set.Expires != none) && cx.has(feature.RestoredMessagesStay) {
 		b := &allocated(&q.Slack).Restored
 		b.Last = number
 		b.Messages++
 		b.Bytes += body
-		m.touch(q)
+		cx.touch(q)
 	}
 }
 
@@ -47,7 +51,7 @@ func (q *queue) awaitsRestored() bool { return q.vhost.delayedRestored > 0 && q.
 
 // bind restores a binding of a queue.
 func (r *restorer) bind(x *entry.QueueBind, barred ReportSet) error {
-	if q := r.v.queueByName[x.Destination]; q != nil && q.set.expires != none && r.m.has(feature.RestoredMessagesStay) {
+	if q := r.v.queueByName[x.Destination]; q != nil && q.set.Expires != none && r.m.has(feature.RestoredMessagesStay) {
 		allocated(&q.Slack).Restored.Bound = true
 		r.m.touch(q)
 	}
@@ -59,7 +63,7 @@ func (q *queue) keepsRestored() (keeps bool) {
 	if q.Slack == nil || q.Slack.Restored.Last == 0 {
 		return false
 	}
-	q.ready.heads(func(r ready.Ref) { keeps = keeps || r.Number <= q.Slack.Restored.Last })
+	q.ready.Heads(func(r ready.Ref) { keeps = keeps || r.Number <= q.Slack.Restored.Last })
 	return keeps || q.scheduled().count > 0
 }
 
@@ -69,21 +73,21 @@ func (q *queue) restoredExcess() (messages int64, bytes uint64) {
 		return 0, 0
 	}
 	b := &q.Slack.Restored
-	return max(int64(b.Messages)-q.set.maxLength, 0), uint64(max(int64(b.Bytes)-q.set.maxBytes, 0))
+	return max(int64(b.Messages)-q.set.MaxLength, 0), uint64(max(int64(b.Bytes)-q.set.MaxBytes, 0))
 }
 
 // keysAfter returns the keys of a message with a history. A dead letter may have a new routing key.
-func (c *restored) keysAfter(h *history) *keyedMessage {
+func (c *restored) keysAfter(h *history) *groupkey.Message {
 	if a := h.Annotations; a != nil && a.Moved {
-		return &keyedMessage{record: c.keys.record, routing: a}
+		return &groupkey.Message{Record: c.keys.Record, Routing: a}
 	}
 	return &c.keys
 }
 
-func (r *restorer) locOf(x *restoreItem) message.Loc { return r.end - message.Loc(len(x.Content)) }
+func (r *restorer) locOf(x *restoreplan.Item) message.Loc { return r.end - message.Loc(len(x.Content)) }
 
 // piece stages a piece of the next message's body, as a move stages contents.
-func (r *restorer) piece(x *restoreItem) error {
+func (r *restorer) piece(x *restoreplan.Item) error {
 	v := r.v
 	if len(x.Content) == 0 || v.pendingPurges[0].list.Len() >= restorePiecesMax || v.Staged+uint64(len(x.Content)) > partBytesMax {
 		return errItem
@@ -104,7 +108,7 @@ func (r *restorer) releasePieces() {
 }
 
 // message validates an item's record with the staged pieces, and adds the message.
-func (r *restorer) message(x *restoreItem) (err error) {
+func (r *restorer) message(x *restoreplan.Item) (err error) {
 	var record message.Record
 	parsed := message.ParseRecord(x.Content, &record) == nil
 	knownForm := record.Form >= message.FormAMQP091 && record.Form <= message.FormSections
@@ -113,16 +117,17 @@ func (r *restorer) message(x *restoreItem) (err error) {
 		return errors.New("a message is malformed")
 	}
 	r.m.steps += len(record.Properties)
-	c := restored{Content{Loc: r.locOf(x), Size: uint32(len(x.Content)), Record: x.Content}, record.BodySize, keyedMessage{record: &record}}
+	content := Content{Loc: r.locOf(x), Size: uint32(len(x.Content)), Record: x.Content}
+	c := restored{content, record.BodySize, groupkey.Message{Record: &record}}
 	r.v.pendingPurges[0].list.Each(func(piece ready.Ref) {
 		c.Parts = append(c.Parts, message.Part{Loc: message.Loc(piece.Loc), Size: piece.Size})
 	})
 	switch x.Kind {
-	case itemStreamed:
+	case restoreplan.ItemStreamed:
 		err = r.streamed(x, &c)
-	case itemDelayed:
+	case restoreplan.ItemDelayed:
 		err = r.delayed(x, &c)
-	case itemRetained, itemUserRetained:
+	case restoreplan.ItemRetained, restoreplan.ItemUserRetained:
 		err = r.retained(r.m.retainedName(&record), x, &c)
 	default:
 		for i := 0; i < len(x.Placements) && err == nil; i++ {
@@ -151,7 +156,7 @@ func (r *restorer) hold(c *restored) {
 	r.m.holdContent(&storedMessageRow{Loc: c.Loc, Size: c.Size, Parts: c.Parts})
 }
 
-func (r *restorer) place(p *placement, c *restored) error {
+func (r *restorer) place(p *restoreplan.Placement, c *restored) error {
 	m, v := r.m, r.v
 	q := v.queueByName[p.Queue]
 	if q == nil || q.stream != nil {
@@ -167,40 +172,40 @@ func (r *restorer) place(p *placement, c *restored) error {
 	m.restore(q, &ref, &h, c.Parts)
 	note := ready.Note{Number: ref.Number, Expires: h.Expires, Body: c.body}
 	if q.grouped() {
-		note.Group = m.groupFor(q, c.keysAfter(&h))
+		note.Group = q.groupFor(&m.context, c.keysAfter(&h))
 	}
-	if h.Expires != 0 || q.set.maxBytes != none || q.grouped() {
-		m.addNote(q, &ref, note)
+	if h.Expires != 0 || q.set.MaxBytes != none || q.grouped() {
+		q.addNote(&m.context, &ref, note)
 	}
-	m.addRestored(q, ref.Number, c.body)
-	if h.Scheduled && q.set.quorum && m.has(feature.ScheduledMessages) {
-		m.addScheduled(q, ref, max(deliveryTimeOf(c.keys.record), 1)) // an overdue one must also join the end of its queue
+	q.addRestored(&m.context, ref.Number, c.body)
+	if h.Scheduled && q.set.Quorum && m.has(feature.ScheduledMessages) {
+		m.addScheduled(q, ref, max(route.DeliveryTimeOf(c.keys.Record), 1)) // an overdue one must also join the end of its queue
 	} else {
-		m.enqueue(q, ref)
+		q.enqueue(&m.context, ref)
 	}
 	return nil
 }
 
-func (r *restorer) delayed(x *restoreItem, c *restored) error {
+func (r *restorer) delayed(x *restoreplan.Item, c *restored) error {
 	h, err := r.history(x.History)
 	if err != nil || h.Annotations == nil || len(x.Name) > 255 || x.TTL < none || x.TTL > expiryMax {
 		return errItem
 	}
 	r.hold(c)
 	r.m.addDelay(r.v, delayedRow{
-		Until: x.Stamp, Loc: c.Loc, Size: c.Size, Exchange: x.Name, TTL: x.TTL, Body: c.body, Parts: c.Parts, Skips: x.Reports.Shuns,
+		Until: x.Stamp, Loc: c.Loc, Size: c.Size, Exchange: x.Name, TTL: x.TTL, Body: c.body, Parts: c.Parts, Skips: ReportSet(x.Shuns),
 		Annotations: annotationsRow{sideRow{Vhost: r.v.Vhost}, h.Annotations}, Restored: r.m.has(feature.RestoredMessagesStay),
 	})
 	return nil
 }
 
-func (r *restorer) retained(name string, x *restoreItem, c *restored) error {
+func (r *restorer) retained(name string, x *restoreplan.Item, c *restored) error {
 	v := r.v
 	if x.Stamp < 0 || v.retained.len() >= r.m.bounds.retained {
 		return errItem
 	}
 	row := storedMessageRow{Name: name, Due: x.Stamp, Loc: c.Loc, Size: c.Size, Body: c.body, Parts: c.Parts, Principal: x.Name}
-	r.m.store(v, row, v.retained.find(name))
+	v.store(&r.m.context, row, v.retained.find(name))
 	return nil
 }
 
@@ -217,16 +222,16 @@ func errOffset(s *streamState, offset uint64) error {
 
 // segment begins the next segment of a stream. The restored stream has the same segment boundaries
 // as the original, so that its size limit removes no message that the original had.
-func (r *restorer) segment(x *restoreItem) error {
+func (r *restorer) segment(x *restoreplan.Item) error {
 	s, err := r.stream(x.Name)
 	if err != nil {
 		return err
 	}
-	if x.Offset < s.Next || x.Offset > math.MaxInt64 || x.Bytes > 2*segmentBytesMax {
+	if x.Offset < s.Next || x.Offset > math.MaxInt64 || x.Bytes > 2*settings.SegmentBytesMax {
 		return errOffset(s, x.Offset)
 	}
 	if s.Next > s.First {
-		r.m.closeSegment(s)
+		s.closeSegment(&r.m.context)
 	}
 	s.bytes += x.Bytes - s.Bytes
 	s.segment = segment{First: x.Offset, Bytes: x.Bytes}
@@ -237,7 +242,7 @@ func (r *restorer) segment(x *restoreItem) error {
 }
 
 // streamed appends a message to a stream. A stamp of 0 stands for the present.
-func (r *restorer) streamed(x *restoreItem, c *restored) error {
+func (r *restorer) streamed(x *restoreplan.Item, c *restored) error {
 	m := r.m
 	s, err := r.stream(x.Name)
 	if err != nil {

@@ -336,7 +336,7 @@ func TestARestoredVhostReplacesAnotherEntirelyOrNotAtAll(t *testing.T) {
 		}
 		v, _ := m.RegisteredVhost("shop")
 		_, stays := m.RegisteredVhost("next")
-		if e.Code != core.CodeOK || v.ID != "new" || stays || !m.RegisteredVhostByID("old").Buried ||
+		if e.Code != core.CodeOK || v.ID != "new" || stays || !m.RegisteredVhostByID("old").Deleted ||
 			fmt.Sprint(m.Permissions()) != "[{app shop .* .* .*}]" {
 			t.Errorf("%s: %+v, and the state is %s", name, e, state())
 		}

@@ -1,109 +1,14 @@
 package core
 
 import (
-	"encoding/binary"
 	"fmt"
-	"math"
-	"math/bits"
 	"slices"
 
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
 )
-
-// chunkOwner is how a chunk's row begins: (vhost, queue, chunk id) for ready messages, (session,
-// channel, first tag) for deliveries in flight. The chunk id of ready messages has their lane above
-// bit 32.
-type chunkOwner [3]uint64
-
-func (o *chunkOwner) key(dst []byte, t table) []byte { return keyOf(dst, t, o[:]...) }
-
-func (o *chunkOwner) code(c *rowCoder, count *uint64) {
-	for i := range o {
-		c.u64(&o[i])
-	}
-	c.u64(count)
-}
-
-// usualRef is the fast path for decoding a message reference, which startup does for every queued
-// message. It consumes nothing and returns false for unusual or malformed input.
-func (c *rowCoder) usualRef(r *ready.Ref) bool {
-	var x [4]uint64
-	b := c.buf
-	for i := range x {
-		if len(b) < 8 {
-			return false
-		}
-		v := binary.LittleEndian.Uint64(b)
-		ends := ^v & 0x8080808080808080
-		if ends == 0 {
-			return false
-		}
-		v &= ends ^ (ends - 1) // keep this varint's bytes; the next lines join their 7-bit groups
-		v = v&0x007f007f007f007f | v&0x7f007f007f007f00>>1
-		v = v&0x00003fff00003fff | v&0x3fff00003fff0000>>2
-		x[i], b = v&0x000000000fffffff|v&0x0fffffff00000000>>4, b[bits.TrailingZeros64(ends)/8+1:]
-	}
-	if x[0] == 0 || x[2]|x[3] > math.MaxUint32 {
-		return false
-	}
-	r.Number = x[0]
-	r.Loc = x[1]
-	r.Size = uint32(x[2])
-	r.Flags = uint32(x[3])
-	c.buf = b
-	return true
-}
-
-func (c *rowCoder) ref(r *ready.Ref) {
-	if !c.encoding && c.usualRef(r) {
-		return
-	}
-	c.u64(&r.Number)
-	if r.Number == 0 {
-		return
-	}
-	c.u64(&r.Loc)
-	c.u32(&r.Size)
-	c.u32(&r.Flags)
-}
-
-func (c *rowCoder) note(x *ready.Note) {
-	c.u64(&x.Number)
-	if x.Number == 0 {
-		return
-	}
-	c.i64(&x.Expires)
-	c.u64(&x.Body)
-}
-
-func (c *rowCoder) membership(x *ready.Note) {
-	c.u64(&x.Group)
-	c.u64(&x.Turn)
-}
-
-// memberships encodes or decodes the end of a chunk of notes, which only message groups need.
-func (c *rowCoder) memberships(notes []ready.Note) {
-	isMember := func(x ready.Note) bool { return x.Number != 0 && x.Membership != ready.Membership{} }
-	if !c.tail(slices.ContainsFunc(notes, isMember)) {
-		return
-	}
-	for i := range notes {
-		if notes[i].Number != 0 {
-			c.membership(&notes[i])
-		}
-	}
-}
-
-func (c *rowCoder) flight(r *ledger.Record) {
-	c.ref(&r.Ref)
-	if r.Number == 0 {
-		return
-	}
-	c.u32(&r.Queue)
-	c.u32(&r.Consumer)
-}
 
 // checkpoint is one run of Checkpoint.
 type checkpoint struct {
@@ -177,7 +82,7 @@ func (m *Machine) CheckpointSome(n int, put func(key, value []byte), del func(ke
 func (m *Machine) Exact() {
 	for _, v := range m.vhosts {
 		for q := range v.queues.all() {
-			if q.ready.exact() {
+			if q.ready.Exact() {
 				m.changed(q)
 			}
 		}
@@ -201,75 +106,74 @@ func (c *checkpoint) row(o object) {
 	}
 	row := c.begin()
 	o.code(row)
-	c.put(c.key, row.buf)
+	c.put(c.key, row.Buf)
 	t.stored = true
 }
 
-func (c *checkpoint) begin() *rowCoder {
-	c.m.coder = rowCoder{buf: c.m.coder.buf[:0], encoding: true}
+func (c *checkpoint) begin() *codec.Coder {
+	c.m.coder = codec.Coder{Buf: c.m.coder.Buf[:0], Encoding: true}
 	return &c.m.coder
 }
 
 func (c *checkpoint) readyChunks(q *queue) {
-	owner := chunkOwner{uint64(q.Vhost), uint64(q.ID)}
-	c.lane(owner, 0, &q.ready.zero)
-	for i := range q.ready.more {
-		c.lane(owner, uint64(i)+1, &q.ready.more[i])
+	owner := codec.ChunkOwner{uint64(q.Vhost), uint64(q.ID)}
+	for i := range q.ready.Count() {
+		c.lane(owner, uint64(i), q.ready.Lane(i))
 	}
 }
 
 // lane adds the changed chunks of one list of ready messages to the checkpoint. owner identifies
 // the vhost and the queue.
-func (c *checkpoint) lane(owner chunkOwner, lane uint64, list *ready.List) {
+func (c *checkpoint) lane(owner codec.ChunkOwner, lane uint64, list *ready.List) {
 	list.Changes(func(id uint32, refs []ready.Ref) {
 		owner[2] = lane<<32 | uint64(id)
 		row, n := c.begin(), uint64(len(refs))
-		owner.code(row, &n)
+		owner.Code(row, &n)
 		for i := range refs {
-			row.ref(&refs[i])
+			row.Ref(&refs[i])
 		}
-		c.key = owner.key(c.key[:0], tableReady)
-		c.put(c.key, row.buf)
+		c.key = owner.Key(c.key[:0], tableReady)
+		c.put(c.key, row.Buf)
 	}, func(id uint32) {
 		owner[2] = lane<<32 | uint64(id)
-		c.key = owner.key(c.key[:0], tableReady)
+		c.key = owner.Key(c.key[:0], tableReady)
 		c.del(c.key)
 	})
 }
 
 func (c *checkpoint) notes(q *queue) {
-	owner := chunkOwner{uint64(q.Vhost), uint64(q.ID)}
+	owner := codec.ChunkOwner{uint64(q.Vhost), uint64(q.ID)}
 	q.notes.Changes(func(id uint32, notes []ready.Note) {
 		owner[2] = uint64(id)
 		row, n := c.begin(), uint64(len(notes))
-		owner.code(row, &n)
+		owner.Code(row, &n)
 		for i := range notes {
-			row.note(&notes[i])
+			row.Note(&notes[i])
 		}
-		row.memberships(notes)
-		c.key = owner.key(c.key[:0], tableNotes)
-		c.put(c.key, row.buf)
+		row.Memberships(notes)
+		c.key = owner.Key(c.key[:0], tableNotes)
+		c.put(c.key, row.Buf)
 	}, func(id uint32) {
 		owner[2] = uint64(id)
-		c.key = owner.key(c.key[:0], tableNotes)
+		c.key = owner.Key(c.key[:0], tableNotes)
 		c.del(c.key)
 	})
 }
 
 func (c *checkpoint) flightChunks(h *channel) {
-	owner := chunkOwner{h.Session, uint64(h.Number)}
+	owner := codec.ChunkOwner{h.Session, uint64(h.Number)}
 	h.flight.Changes(func(base uint64, records []ledger.Record) {
 		owner[2] = base
 		row, n := c.begin(), uint64(len(records))
-		owner.code(row, &n)
+		owner.Code(row, &n)
 		for i := range records {
-			row.flight(&records[i])
+			row.Flight(&records[i])
 		}
-		c.key = owner.key(c.key[:0], tableFlight)
-		c.put(c.key, row.buf)
+		c.key = owner.Key(c.key[:0], tableFlight)
+		c.put(c.key, row.Buf)
 	}, func(base uint64) {
 		owner[2] = base
-		c.key = owner.key(c.key[:0], tableFlight)
+		c.key = owner.Key(c.key[:0], tableFlight)
 		c.del(c.key)
 	})
 }
@@ -280,12 +184,12 @@ func RowContents(key, value []byte, visit func(message.Loc, uint32)) error {
 	if len(key) == 0 {
 		return fmt.Errorf("%w: empty key", ErrRow)
 	}
-	c := rowCoder{buf: value}
-	switch table(key[0]) {
+	c := codec.Coder{Buf: value}
+	switch codec.Table(key[0]) {
 	case tableReady:
-		c.visitReady(visit)
+		c.VisitReady(visit)
 	case tableFlight:
-		c.visitFlight(visit)
+		c.VisitFlight(visit)
 	case tableContent:
 		var row contentRow
 		row.code(&c)
@@ -303,7 +207,7 @@ func RowContents(key, value []byte, visit func(message.Loc, uint32)) error {
 		visitParts(row.Contents, visit)
 	case tableDelayed:
 		var row delayedRow
-		c.borrowing = true
+		c.Borrowing = true
 		row.code(&c)
 		row.visit(visit)
 	case tableStored:
@@ -321,65 +225,11 @@ func RowContents(key, value []byte, visit func(message.Loc, uint32)) error {
 	default:
 		return nil
 	}
-	return c.err
-}
-
-func (c *rowCoder) visitReady(visit func(message.Loc, uint32)) {
-	var r ready.Ref
-	for _, n := c.chunkHead(ready.ChunkRefs, "invalid count of messages"); n > 0; n-- {
-		c.ref(&r)
-		if r.Number != 0 && c.err == nil {
-			visit(message.Loc(r.Loc), r.Size)
-		}
-	}
-}
-
-func (c *rowCoder) visitFlight(visit func(message.Loc, uint32)) {
-	var r ledger.Record
-	for _, n := c.chunkHead(ledger.ChunkRecords, "invalid count of deliveries"); n > 0; n-- {
-		c.flight(&r)
-		if r.Number != 0 && c.err == nil {
-			visit(message.Loc(r.Loc), r.Size)
-		}
-	}
+	return c.Err
 }
 
 func visitParts(parts []message.Part, visit func(message.Loc, uint32)) {
 	for i := range parts {
 		visit(parts[i].Loc, parts[i].Size)
 	}
-}
-
-func (c *rowCoder) readyChunk() (chunkOwner, []ready.Ref) {
-	return chunkOf(c, ready.ChunkRefs, "invalid count of messages", (*rowCoder).ref)
-}
-
-func (c *rowCoder) noteChunk() (chunkOwner, []ready.Note) {
-	owner, notes := chunkOf(c, ready.ChunkNotes, "invalid count of expiry times", (*rowCoder).note)
-	c.memberships(notes)
-	return owner, notes
-}
-
-func (c *rowCoder) flightChunk() (chunkOwner, []ledger.Record) {
-	return chunkOf(c, ledger.ChunkRecords, "invalid count of deliveries", (*rowCoder).flight)
-}
-
-// chunkHead decodes a chunk's owner and its number of items. Above limit, it fails with the text count.
-func (c *rowCoder) chunkHead(limit uint64, count string) (owner chunkOwner, n uint64) {
-	owner.code(c, &n)
-	if n > limit || n > uint64(len(c.buf)) {
-		c.fail(count)
-		return owner, 0
-	}
-	return owner, n
-}
-
-// chunkOf decodes a chunk's owner and up to limit items. It checks the count before it allocates.
-func chunkOf[T any](c *rowCoder, limit uint64, count string, code func(*rowCoder, *T)) (chunkOwner, []T) {
-	owner, n := c.chunkHead(limit, count)
-	things := make([]T, n)
-	for i := range things {
-		code(c, &things[i])
-	}
-	return owner, things
 }

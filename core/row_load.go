@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
@@ -18,18 +19,18 @@ func (m *Machine) Load(key, value []byte) error {
 		return fmt.Errorf("%w: empty key", ErrRow)
 	}
 	c := &m.loading.decoder
-	*c = rowCoder{buf: value}
-	m.loadRow(table(key[0]), c)
-	if c.err == nil && len(c.buf) > 0 {
-		c.fail("extra bytes after the last field")
+	*c = codec.Coder{Buf: value}
+	m.loadRow(codec.Table(key[0]), c)
+	if c.Err == nil && len(c.Buf) > 0 {
+		c.Fail("extra bytes after the last field")
 	}
-	if c.err != nil {
-		return fmt.Errorf("row %x of group %d: %w", key, m.group, c.err)
+	if c.Err != nil {
+		return fmt.Errorf("row %x of group %d: %w", key, m.group, c.Err)
 	}
 	return nil
 }
 
-func (m *Machine) loadRow(t table, c *rowCoder) {
+func (m *Machine) loadRow(t codec.Table, c *codec.Coder) {
 	switch t {
 	case tableHeader:
 		m.loadHeader(c)
@@ -59,7 +60,7 @@ func (m *Machine) loadRow(t table, c *rowCoder) {
 		w := &window{meta: meta{stored: true}}
 		w.code(c)
 		if len(w.Digests)%digestBytes != 0 || len(w.Digests) > chunkIDs*digestBytes {
-			c.fail("a deduplication window has an invalid length")
+			c.Fail("a deduplication window has an invalid length")
 			return
 		}
 		if w.session = m.ownerOf(c, w.Session); w.session != nil {
@@ -81,7 +82,7 @@ func (m *Machine) loadRow(t table, c *rowCoder) {
 }
 
 // loadOfVhost loads the rows whose first field is their vhost.
-func (m *Machine) loadOfVhost(t table, c *rowCoder) {
+func (m *Machine) loadOfVhost(t codec.Table, c *codec.Coder) {
 	switch t {
 	case tableExchange:
 		var row exchangeRow
@@ -111,8 +112,6 @@ func (m *Machine) loadOfVhost(t table, c *rowCoder) {
 		m.loadVhostParameter(c)
 	case tableTraced:
 		m.loadTraced(c)
-	case tableParameter:
-		m.loadParameter(c)
 	case tableReady:
 		m.loadReady(c)
 	case tableAnnotations:
@@ -125,47 +124,35 @@ func (m *Machine) loadOfVhost(t table, c *rowCoder) {
 		m.loadSegment(c)
 	default:
 		isSideData := slices.ContainsFunc(m.sides, func(s flagged) bool { return s.load(m, t, c) })
-		if !isSideData && !m.access.load(t, c) && !m.vhostRegistry.load(t, c) {
-			c.fail(fmt.Sprintf("table %d is unknown to this version: upgrade this node", t))
+		if !isSideData && !m.loadSystem(t, c) {
+			c.Fail(fmt.Sprintf("table %d is unknown to this version: upgrade this node", t))
 		}
 	}
 }
 
 // ownerOf returns the session that a row belongs to.
-func (m *Machine) ownerOf(c *rowCoder, id uint64) *session {
+func (m *Machine) ownerOf(c *codec.Coder, id uint64) *session {
 	s := m.session[id]
-	if s == nil && c.err == nil {
-		c.fail("the row's session is missing")
+	if s == nil && c.Err == nil {
+		c.Fail("the row's session is missing")
 	}
 	return s
 }
 
-func (m *Machine) loadPublisher(c *rowCoder) {
-	p := &publisher{meta: meta{stored: true}}
-	p.code(c)
-	if len(p.Bits) != sequenceBits/8 && c.err == nil {
-		c.fail("a publisher's window has the wrong size")
-	}
-	if s := m.ownerOf(c, p.Session); s != nil {
-		s.publishers = append(s.publishers, p)
-		m.dedup.publishers++
-	}
-}
-
 // vhostOf returns the vhost that a row belongs to.
-func (m *Machine) vhostOf(c *rowCoder, number uint32) *vhost {
-	if c.err != nil {
+func (m *Machine) vhostOf(c *codec.Coder, number uint32) *vhost {
+	if c.Err != nil {
 		return nil
 	}
 	at, ok := searchVhost(m.vhosts, number)
 	if !ok {
-		c.fail("the row's vhost is missing")
+		c.Fail("the row's vhost is missing")
 		return nil
 	}
 	return m.vhosts[at]
 }
 
-func (m *Machine) loadQueue(c *rowCoder) {
+func (m *Machine) loadQueue(c *codec.Coder) {
 	var row queueRow
 	row.code(c)
 	if v := m.vhostOf(c, row.Vhost); v != nil {
@@ -173,7 +160,7 @@ func (m *Machine) loadQueue(c *rowCoder) {
 	}
 }
 
-func (m *Machine) loadSession(c *rowCoder) {
+func (m *Machine) loadSession(c *codec.Coder) {
 	s := &session{meta: meta{stored: true}}
 	s.code(c)
 	if s.vhost = m.vhostOf(c, s.Vhost); s.vhost != nil {
@@ -181,15 +168,15 @@ func (m *Machine) loadSession(c *rowCoder) {
 	}
 }
 
-func (m *Machine) loadChannel(c *rowCoder) {
+func (m *Machine) loadChannel(c *codec.Coder) {
 	var row channelRow
 	row.code(c)
-	if c.err != nil {
+	if c.Err != nil {
 		return
 	}
 	s := m.session[row.Session]
 	if s == nil {
-		c.fail("the channel's session is missing")
+		c.Fail("the channel's session is missing")
 		return
 	}
 	h := newChannel(s, row)
@@ -198,7 +185,7 @@ func (m *Machine) loadChannel(c *rowCoder) {
 	h.session.channels = append(h.session.channels, h)
 }
 
-func (m *Machine) loadConsumer(c *rowCoder) {
+func (m *Machine) loadConsumer(c *codec.Coder) {
 	s := &consumer{meta: meta{stored: true}}
 	s.code(c)
 	v := m.vhostOf(c, s.Vhost)
@@ -208,10 +195,10 @@ func (m *Machine) loadConsumer(c *rowCoder) {
 	h := m.channelBy(s.Session, s.Channel)
 	q := v.queue[s.Queue]
 	if h == nil || q == nil {
-		c.fail("the consumer's queue or channel is missing")
+		c.Fail("the consumer's queue or channel is missing")
 		return
 	}
-	m.linkConsumer(s, q, h)
+	s.link(&m.context, q, h)
 }
 
 func (m *View) channelBy(id uint64, number uint16) *channel {
@@ -221,12 +208,12 @@ func (m *View) channelBy(id uint64, number uint16) *channel {
 	return nil
 }
 
-func (m *Machine) loadBinding(c *rowCoder) {
+func (m *Machine) loadBinding(c *codec.Coder) {
 	b := &binding{meta: meta{stored: true}}
 	b.code(c)
 	if v := m.vhostOf(c, b.Vhost); v != nil {
 		if err := v.linkBinding(b); err != nil {
-			c.fail(err.Error())
+			c.Fail(err.Error())
 		}
 	}
 }
@@ -255,76 +242,61 @@ func (v *vhost) linkBinding(b *binding) error {
 	return nil
 }
 
-func (m *Machine) loadReady(c *rowCoder) {
-	owner, refs := c.readyChunk()
+func (m *Machine) loadReady(c *codec.Coder) {
+	owner, refs := c.ReadyChunk()
 	v := m.vhostOf(c, uint32(owner[0]))
 	if v == nil {
 		return
 	}
 	lane := owner[2] >> 32
 	for i := range refs {
-		if priorityOf(&refs[i]) != int(lane) {
-			c.fail("a message is stored under the wrong priority")
+		if ready.LaneOf(&refs[i]) != int(lane) {
+			c.Fail("a message is stored under the wrong priority")
 			return
 		}
 	}
 	q, aside := v.queue[uint32(owner[1])], v.pendingPurgeIn(uint32(owner[1]), uint32(lane), uint32(owner[2]))
 	switch {
 	case (q == nil && aside == nil) || len(refs) == 0:
-		c.fail("a chunk of messages is empty, or its queue is missing")
+		c.Fail("a chunk of messages is empty, or its queue is missing")
 		return
 	case aside != nil:
 		aside.list.Load(&m.queuePool, uint32(owner[2]), refs)
 		return
-	case lane > uint64(len(q.ready.more)):
-		c.fail("a chunk of messages has a priority above its queue's maximum")
+	case lane >= uint64(q.ready.Count()):
+		c.Fail("a chunk of messages has a priority above its queue's maximum")
 		return
 	}
-	q.ready.lane(int(lane)).Load(&m.queuePool, uint32(owner[2]), refs)
+	q.ready.Lane(int(lane)).Load(&m.queuePool, uint32(owner[2]), refs)
 }
 
-func (m *Machine) loadPolicy(c *rowCoder) {
-	p := &policy{meta: meta{stored: true}}
-	p.code(c)
-	v := m.vhostOf(c, p.Vhost)
-	if v == nil {
-		return
-	}
-	if err := p.read(); err != nil {
-		c.fail(err.Error())
-		return
-	}
-	at, _ := v.searchPolicy(p.Name, p.Operator)
-	v.policies = slices.Insert(v.policies, at, p)
-}
-
-func (m *Machine) loadNotes(c *rowCoder) {
-	owner, notes := c.noteChunk()
+func (m *Machine) loadNotes(c *codec.Coder) {
+	owner, notes := c.NoteChunk()
 	v := m.vhostOf(c, uint32(owner[0]))
 	if v == nil {
 		return
 	}
 	q := v.queue[uint32(owner[1])]
 	if q == nil || len(notes) == 0 {
-		c.fail("a chunk of expiry times is empty, or its queue is missing")
+		c.Fail("a chunk of expiry times is empty, or its queue is missing")
 		return
 	}
 	q.notes.Load(&m.queuePool, uint32(owner[2]), notes)
 }
 
-func (m *Machine) loadFlight(c *rowCoder) {
-	owner, records := c.flightChunk()
-	if c.err != nil {
+func (m *Machine) loadFlight(c *codec.Coder) {
+	owner, records := c.FlightChunk()
+	if c.Err != nil {
 		return
 	}
 	h := m.channelBy(owner[0], uint16(owner[1]))
 	if h == nil || len(records) == 0 {
-		c.fail("a chunk of deliveries is empty, or its channel is missing")
+		c.Fail("a chunk of deliveries is empty, or its channel is missing")
 		return
 	}
 	for i := range records {
-		if q := h.session.vhost.queue[records[i].Queue]; q != nil && !q.ready.has(priorityOf(&records[i].Ref)) {
-			c.fail("a delivery has a priority above its queue's maximum")
+		if q := h.session.vhost.queue[records[i].Queue]; q != nil && !q.ready.Has(ready.LaneOf(&records[i].Ref)) {
+			c.Fail("a delivery has a priority above its queue's maximum")
 			return
 		}
 	}
@@ -384,7 +356,7 @@ func (m *Machine) Loaded() error {
 // delayed messages.
 func (m *Machine) countLoaded() {
 	unpacked := func(v *vhost, visit func(*delayed)) { v.delayed.unpacked.each(visit) }
-	m.contentsWith(unpacked, func(loc message.Loc, size uint32) { m.live.add(uint64(loc), size) })
+	m.contentsWith(unpacked, func(loc message.Loc, size uint32) { m.live.Add(uint64(loc), size) })
 	m.fingerprint = m.loading.hashes + m.refHashes()
 	m.loading = loading{}
 	m.eachUnpacked(func(o object) {
@@ -422,14 +394,14 @@ func (h *channel) countHoldings() {
 // linkQueue rebuilds a loaded queue's derived state: the round-robin order of its consumers, its
 // sizes and its owner's reference to it.
 func (m *Machine) linkQueue(q *queue) error {
-	if !q.ready.loaded(&m.queuePool, q.First, q.Firsts) {
+	if !q.ready.Loaded(&m.queuePool, q.First, q.Firsts) {
 		return fmt.Errorf("%w: %s should start with message %d, but its stored messages do not",
 			ErrRow, q.vhost.named("queue", q.Name), q.First)
 	}
-	q.vhost.ready += uint64(q.ready.len())
+	q.vhost.ready += uint64(q.ready.Len())
 	q.vhost.unacked += uint64(q.Unacked)
 	q.bodies = 0
-	q.ready.each(func(r ready.Ref) {
+	q.ready.Each(func(r ready.Ref) {
 		q.bytes += q.vhost.sizeOf(&r)
 		if q.vhost.isPulled(&r) {
 			q.pulled++

@@ -1,6 +1,9 @@
 package core
 
-import "github.com/understudy-mq/understudy/core/entry"
+import (
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
+)
 
 // sessionRow is the replicated part of a session.
 type sessionRow struct {
@@ -85,17 +88,17 @@ type session struct {
 	holdings
 }
 
-func (s *session) key(dst []byte) []byte { return keyOf(dst, tableSession, s.ID) }
-func (s *sessionRow) code(c *rowCoder) {
-	c.u64(&s.ID)
-	c.u64(&s.Epoch)
-	c.u32(&s.Vhost)
-	c.u64(&s.Node)
-	c.u64(&s.Incarnation)
-	c.str(&s.User)
-	c.str(&s.Key)
-	c.str(&s.Connection)
-	c.boolean(&s.Failed)
+func (s *session) key(dst []byte) []byte { return codec.Key(dst, tableSession, s.ID) }
+func (s *sessionRow) code(c *codec.Coder) {
+	c.U64(&s.ID)
+	c.U64(&s.Epoch)
+	c.U32(&s.Vhost)
+	c.U64(&s.Node)
+	c.U64(&s.Incarnation)
+	c.Text(&s.User)
+	c.Text(&s.Key)
+	c.Text(&s.Connection)
+	c.Bool(&s.Failed)
 	if s.Key != "" {
 		s.terms.code(c)
 	}
@@ -104,29 +107,135 @@ func (s *sessionRow) code(c *rowCoder) {
 
 // emit appends an effect for a session and returns it. It returns nil if this node does not collect
 // the effects of the session's node.
-func (m *Machine) emit(s *session, kind EffectKind, channel uint16) *Effect {
+func (s *session) emit(cx *context, kind EffectKind, channel uint16) *Effect {
 	if s.exact() {
-		return m.emitExact(s, kind, channel)
+		return s.emitExact(cx, kind, channel)
 	}
-	if !m.fx.collects(s.Node) {
+	if !cx.fx.collects(s.Node) {
 		return nil
 	}
-	s.lastEffect = int32(len(m.fx.List))
-	m.fx.List = append(m.fx.List, Effect{})
-	e := &m.fx.List[s.lastEffect] // filled in place, to avoid a copy
+	s.lastEffect = int32(len(cx.fx.List))
+	cx.fx.List = append(cx.fx.List, Effect{})
+	e := &cx.fx.List[s.lastEffect] // filled in place, to avoid a copy
 	e.Kind = kind
 	e.Channel = channel
 	e.Session = s.ID
 	e.Epoch = s.Epoch
 	e.Node = s.Node
-	e.Unsynced = m.relaxed && m.mustBeSynced(s, kind)
+	e.Unsynced = cx.relaxed && s.mustBeSynced(kind)
 	return e
 }
 
 // effectsOf returns the list to which a session's effects are appended.
-func (m *Machine) effectsOf(s *session) *[]Effect {
+func (s *session) effectsOf(cx *context) *[]Effect {
 	if s.exact() {
-		return &m.unsealed
+		return &cx.unsealed
 	}
-	return &m.fx.List
+	return &cx.fx.List
+}
+
+// SessionVhost is the vhost of a session, "" if it is not there.
+func (m *View) SessionVhost(id uint64) string {
+	if s := m.session[id]; s != nil {
+		return s.vhost.Name
+	}
+	return ""
+}
+
+// SessionInFlight returns how many deliveries of a session are not settled.
+func (m *View) SessionInFlight(id uint64) int {
+	if s := m.session[id]; s != nil {
+		return s.inFlight()
+	}
+	return 0
+}
+
+// newSession creates a session. It replaces old, which may be nil, and inherits the processes that
+// old refuses.
+func (m *Machine) newSession(v *vhost, old *session, x *entry.AttachOwned) *session {
+	m.header.Sessions++
+	m.touch(&m.header)
+	s := &session{vhost: v, sessionRow: sessionRow{
+		ID:          m.header.Sessions,
+		Epoch:       m.header.Generation<<epochCounterBits + 1,
+		Vhost:       v.Vhost,
+		Node:        m.batch.Node,
+		Incarnation: m.batch.Incarnation,
+		User:        x.User,
+		Owner:       x.Owner,
+		Key:         x.Key,
+		Connection:  x.Connection,
+		Title:       x.Title,
+	}}
+	if s.named() {
+		s.Process = x.Process
+		m.agree(s, &x.Attach)
+	}
+	if old != nil {
+		s.Former = old.Former
+		s.follow(old.Process)
+		s.Released = uint32(old.inFlight())
+		if old.attached() {
+			old.tellTaken(&m.context)
+			m.noteRival(old, s.Connection, old.Connection)
+		}
+		s.conflict = old.conflict
+		if m.observer != nil {
+			m.observer.replaced(old, s, &x.Attach)
+		}
+		m.endSession(old, closed)
+	}
+	m.addSession(s)
+	return s
+}
+
+func (m *Machine) addSession(s *session) {
+	v := s.vhost
+	v.sessions.add(s)
+	s.flyingMax = m.flyingMaxOf(s)
+	m.sessions.add(s)
+	m.session[s.ID] = s
+	s.countClient(1)
+	if s.reports() {
+		v.reporting++
+	}
+	s.countMigrating(1)
+	if s.named() {
+		v.byKey[sessionKey{s.principal(), s.Key}] = s
+		if isExactKey(s.Key) {
+			s.transcript = &transcript{transcriptRow: transcriptRow{Session: s.ID}, session: s}
+		} else {
+			s.countNamed(1)
+			s.indexNamesake(1)
+		}
+		s.indexSubscriber()
+		if !s.attached() {
+			s.countDetached(1)
+		}
+		s.timer = timer{Table: tableSession, ID: s.ID, Owner: s}
+	}
+}
+
+func (s *session) inFlight() int { return int(s.flying) }
+
+// policies.SessionOf returns a command's session. It returns nil if the session is unknown, if the
+// command is from an earlier connection, or if the vhost is leaving its group.
+func (m *Machine) sessionOf(r *entry.Ref) *session {
+	s := m.lastUsed
+	if s == nil || s.ID != r.Session {
+		if s = m.addressed(r.Session); s == nil {
+			return nil
+		}
+		m.lastUsed = s
+	}
+	if s.Epoch != r.Epoch && !entry.IsProvisional(r.Session) {
+		return nil
+	}
+	if s.Node != m.batch.Node || s.Incarnation != m.batch.Incarnation || s.Node == 0 || s.vhost.suspended() {
+		if !m.outlivesConnection(m.resumed) {
+			return nil
+		}
+	}
+	m.payer = s.vhost
+	return s
 }

@@ -15,17 +15,17 @@ import (
 
 // claimCandidates returns a list that includes a session's consumers of a queue, and charges for a
 // search in it. It is the shorter of the queue's and the session's consumers.
-func (m *Machine) claimCandidates(s *session, q *queue) []*consumer {
+func (s *session) claimCandidates(cx *context, q *queue) []*consumer {
 	members := q.consumers.len()
-	if members > len(s.channels) && m.has(feature.CheapRemoval) && members > s.consumerCount() {
+	if members > len(s.channels) && cx.has(feature.CheapRemoval) && members > s.consumerCount() {
 		var own []*consumer
 		for _, h := range s.channels {
 			own = append(own, h.consumers...)
 		}
-		m.steps += (len(s.channels) + len(own)) * stepsVisit
+		cx.steps += (len(s.channels) + len(own)) * stepsVisit
 		return own
 	}
-	m.steps += members * stepsVisit
+	cx.steps += members * stepsVisit
 	return q.consumers.live()
 }
 
@@ -56,7 +56,7 @@ func (h *channel) claimFor(q *queue, x *entry.Consume, candidates []*consumer) *
 }
 
 // revive reactivates the consumer of a lost connection on the channel, with the settings in row.
-func (m *Machine) revive(c *consumer, h *channel, row consumerRow) {
+func (c *consumer) revive(cx *context, h *channel, row consumerRow) {
 	row.Number = c.Number
 	row.InFlight = c.InFlight
 	row.Turn = c.Turn
@@ -75,53 +75,53 @@ func (m *Machine) revive(c *consumer, h *channel, row consumerRow) {
 		c.queue.exclusive = c
 	}
 	if from != h {
-		m.move(c, from, h)
+		c.move(cx, from, h)
 	}
-	m.allow(h, m.header.timeoutOf(c.queue, c)) // the timeout also covers deliveries that are not resent
-	if m.has(feature.ReleasingTimeouts) {      // older levels may store and hash the new timeout only with the channel's next change
-		m.touch(h)
+	h.allow(cx.header.timeoutOf(c.queue, c)) // the timeout also covers deliveries that are not resent
+	if cx.has(feature.ReleasingTimeouts) {   // older levels may store and hash the new timeout only with the channel's next change
+		cx.touch(h)
 	}
-	m.touch(c)
+	cx.touch(c)
 }
 
 // move transfers a consumer to another channel. Its deliveries get new tags there, and must be sent
 // again.
-func (m *Machine) move(c *consumer, from, to *channel) {
-	m.steps += from.flight.Len()*stepsVisit + len(from.Runs)
+func (c *consumer) move(cx *context, from, to *channel) {
+	cx.steps += from.flight.Len()*stepsVisit + len(from.Runs)
 	from.consumers = without(from.consumers, c)
 	to.consumers = slices.Insert(to.consumers, searchConsumer(to.consumers, c.Number), c)
 	c.channel = to
 	for tag := from.flight.Next(1); tag != 0; tag = from.flight.Next(tag + 1) {
 		if from.flight.Get(tag).Consumer == c.Number { // claimFor has checked that no transaction has reserved the delivery
-			m.moveOne(c, from, to, tag)
+			c.moveOne(cx, from, to, tag)
 		}
 	}
-	m.touch(from)
-	m.touch(to)
-	m.regainAll(from)
+	cx.touch(from)
+	cx.touch(to)
+	from.regainAll(cx)
 }
 
-func (m *Machine) moveOne(c *consumer, from, to *channel, tag uint64) {
-	m.steps += stepsDelivery
-	r, _ := from.flight.Take(&m.tagPool, tag)
-	m.fingerprint -= flightHash(from, tag, &r)
+func (c *consumer) moveOne(cx *context, from, to *channel, tag uint64) {
+	cx.steps += stepsDelivery
+	r, _ := from.flight.Take(&cx.tagPool, tag)
+	cx.fingerprint -= flightHash(from, tag, &r)
 	from.InFlight--
 	if r.Flags&flagOwed != 0 {
 		from.Owed--
 		c.Owed--
 	}
 	r.Flags |= flagOwed | flagAgain | flagRedelivered
-	m.excuseSession(to.session)
+	to.session.excuse(cx)
 	if len(to.Runs) == 0 {
-		to.beginRun(to.LastTag+1, m.header.Stamp)
+		to.beginRun(to.LastTag+1, cx.header.Stamp)
 	}
-	at := to.flight.Add(&m.tagPool, r)
-	m.fingerprint += flightHash(to, at, &r)
+	at := to.flight.Add(&cx.tagPool, r)
+	cx.fingerprint += flightHash(to, at, &r)
 	to.LastTag = at
-	to.setRun(at, run{Stamp: m.header.Stamp}) // epoch 0: not yet sent on any connection
+	to.setRun(at, run{Stamp: cx.header.Stamp}) // epoch 0: not yet sent on any connection
 	to.Resumed = true
 	to.InFlight++
-	m.owe(to, &r)
+	to.owe(cx, &r)
 }
 
 // adopt assigns a new consumer the owed deliveries from its queue that have no consumer. They are
@@ -137,10 +137,10 @@ func (m *Machine) adopt(c *consumer) {
 	}
 	q := c.queue
 	isOrphan := func(r *ledger.Record) bool {
-		return r.Flags&flagOwed != 0 && r.Queue == q.ID && r.Consumer != 0 && m.holder(h, r) == nil
+		return r.Flags&flagOwed != 0 && r.Queue == q.ID && r.Consumer != 0 && h.holder(r) == nil
 	}
 	if q.grouped() {
-		isOrphan = m.inWholeGroups(c, isOrphan)
+		isOrphan = c.inWholeGroups(&m.context, isOrphan)
 	}
 	m.steps += h.flight.Len() * stepsVisit
 	for tag := h.flight.Next(1); tag != 0; tag = h.flight.Next(tag + 1) {
@@ -155,8 +155,8 @@ func (m *Machine) adopt(c *consumer) {
 		c.InFlight++
 		c.Owed++
 		if q.grouped() {
-			m.releaseGroup(q, &r.Ref)
-			m.holdGroup(q, h, r)
+			q.releaseGroup(&m.context, &r.Ref)
+			q.holdGroup(&m.context, h, r)
 		}
 	}
 	m.touch(h)
@@ -165,10 +165,10 @@ func (m *Machine) adopt(c *consumer) {
 
 // awaitResend defers a consumer's redeliveries to the end of the command, so that a settlement in
 // progress does not cover a delivery that was just resent.
-func (m *Machine) awaitResend(c *consumer) {
+func (c *consumer) awaitResend(cx *context) {
 	if !c.owing {
 		c.owing = true
-		m.owing = append(m.owing, c)
+		cx.owing = append(cx.owing, c)
 	}
 }
 
@@ -181,7 +181,7 @@ func (m *Machine) resendAll() {
 		}
 		m.resend(c)
 		if c.Owed == 0 {
-			m.regain(c)
+			c.regain(&m.context)
 		}
 	}
 	clear(m.owing)
@@ -193,7 +193,7 @@ func (m *Machine) resend(c *consumer) {
 	h := c.channel
 	for c.Owed > 0 && c.credit() {
 		if m.commandSpent() {
-			m.leaveBehind(c.queue)
+			c.queue.leaveBehind(&m.context)
 			return
 		}
 		tag := h.flight.Next(c.Cursor + 1)
@@ -205,7 +205,7 @@ func (m *Machine) resend(c *consumer) {
 			break // the remaining ones are reserved by a transaction
 		}
 		c.Cursor = tag
-		if m.mustReturn(c.queue, &h.flight.Get(tag).Ref) {
+		if c.queue.mustReturn(&m.context, &h.flight.Get(tag).Ref) {
 			m.giveBack(h, tag, entry.Released)
 		} else {
 			m.resendOne(c, tag)
@@ -231,7 +231,7 @@ func (m *Machine) resendOne(c *consumer, tag uint64) {
 		}
 	}
 	m.tries(c.queue, r.Number)
-	if e := m.emit(h.session, EffectDelivered, h.Number); e != nil {
+	if e := h.session.emit(&m.context, EffectDelivered, h.Number); e != nil {
 		e.Name = c.Tag
 		e.Tag = tag
 		e.Windowed = c.windowed()
@@ -255,40 +255,40 @@ func (m *Machine) sendAgain(h *channel, tag uint64) {
 	if m.observer != nil {
 		m.observer.flight(IncidentDelivered, h, *h.flight.Get(tag), "delivered again to its resumed session")
 	}
-	m.mark(h, tag, flagRedelivered, flagOwed)
+	h.mark(&m.context, tag, flagRedelivered, flagOwed)
 	r := h.flight.Get(tag)
-	m.owedOne(h, r)
+	h.owedOne(&m.context, r)
 	m.countDelivery()
 	m.steps += (len(h.Runs) - h.runOf(tag)) / pointersMoved
-	m.excuseSession(h.session)
+	h.session.excuse(&m.context)
 	h.setRun(tag, run{Stamp: m.header.Stamp, Epoch: h.session.Epoch})
-	m.allow(h, m.header.timeoutOf(h.session.vhost.queueByID(r.Queue), m.holder(h, r)))
+	h.allow(m.header.timeoutOf(h.session.vhost.queueByID(r.Queue), h.holder(r)))
 	m.counts.Redelivered++
 }
 
 // askAgain resends a channel's unsettled deliveries to their consumers. The deliveries of cancelled
 // consumers are left unchanged.
-func (m *Machine) askAgain(h *channel) {
+func (h *channel) askAgain(cx *context) {
 	h.Resumed = true
-	m.touch(h)
-	m.steps += h.flight.Len() * stepsVisit
+	cx.touch(h)
+	cx.steps += h.flight.Len() * stepsVisit
 	for _, c := range h.consumers {
 		c.queue.leave(c)
 		c.Cursor = 0
-		m.touch(c)
+		cx.touch(c)
 	}
 	for tag := h.flight.Next(1); tag != 0; tag = h.flight.Next(tag + 1) {
 		r := h.flight.Get(tag)
-		if r.Flags&(flagNoAck|flagGathered|flagOwed) != 0 || (r.Consumer != 0 && m.holder(h, r) == nil) {
+		if r.Flags&(flagNoAck|flagGathered|flagOwed) != 0 || (r.Consumer != 0 && h.holder(r) == nil) {
 			continue
 		}
 		if r.Flags&flagAgain == 0 && tag > h.Written {
-			m.unwritten(h, r)
+			h.unwritten(cx, r)
 		}
-		m.owe(h, r)
-		m.mark(h, tag, flagOwed|flagAgain|flagRedelivered, 0)
+		h.owe(cx, r)
+		h.mark(cx, tag, flagOwed|flagAgain|flagRedelivered, 0)
 	}
-	m.regainAll(h)
+	h.regainAll(cx)
 }
 
 // reget returns the tag of the channel's first basic.get delivery from q that must be resent, or 0.

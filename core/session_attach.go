@@ -35,7 +35,7 @@ func (m *Machine) admitAttach(v *vhost, cmd *entry.AttachWill, c client) *sessio
 	if x.Key != "" {
 		s = v.byKey[sessionKey{principal(x.User, full.Owner), x.Key}]
 	}
-	if code, text := m.validateAttach(v, s, full); code != CodeOK {
+	if code, text := v.validateAttach(&m.context, s, full); code != CodeOK {
 		m.noteRefusal(s, x, code)
 		m.refuseAttach(x, code, text)
 		return nil
@@ -84,7 +84,7 @@ func (m *Machine) finishAttach(s *session, c client, request uint64) *Effect {
 	m.counts.Attached++
 	s.counters().SessionsOpened++
 	m.touch(s)
-	e := m.emit(s, EffectAttached, 0)
+	e := s.emit(&m.context, EffectAttached, 0)
 	if e != nil {
 		e.Request = request
 		e.State = s.State
@@ -102,8 +102,8 @@ func (s *session) resumedBy(x *entry.Attach) bool {
 
 // quotaCode returns the code with which an attach is refused at a limit of its user. Only the clients
 // of subscriber sessions have a code of their own for that.
-func (m *Machine) quotaCode(x *entry.Attach) Code {
-	if strings.HasPrefix(x.Key, entry.SubscriberPrefix) && m.has(feature.UserQuotas) {
+func (g *groupWide) quotaCode(x *entry.Attach) Code {
+	if strings.HasPrefix(x.Key, entry.SubscriberPrefix) && g.has(feature.UserQuotas) {
 		return CodeResourceError
 	}
 	return CodeNotAllowed
@@ -111,25 +111,25 @@ func (m *Machine) quotaCode(x *entry.Attach) Code {
 
 // validateAttach returns the refusal of an attach, or CodeOK. s is the session with its key, or
 // nil.
-func (m *Machine) validateAttach(v *vhost, s *session, x *entry.AttachOwned) (Code, string) {
+func (v *vhost) validateAttach(cx *context, s *session, x *entry.AttachOwned) (Code, string) {
 	switch {
 	case len(x.Key) > keyBytesMax || len(x.Process) > keyBytesMax || len(x.Address) > keyBytesMax:
 		return CodeNotAllowed, fmt.Sprintf("session id or incarnation is longer than %d bytes", keyBytesMax)
-	case s != nil && m.locked(s):
+	case s != nil && s.locked():
 		return CodeResourceLocked, contendedText
 	case s != nil && x.Process != "" && slices.Contains(s.Former, processDigest(x.Process)):
 		return CodeConnectionForced, "session taken over by a newer incarnation of the client"
-	case s != nil, x.Connection == ReportsConnection && x.User == "" && m.has(feature.BrokerReports):
+	case s != nil, x.Connection == ReportsConnection && x.User == "" && cx.has(feature.BrokerReports):
 		return CodeOK, ""
 	case v.subscribers[x.Key] != nil:
 		return CodeResourceLocked, "a session of another user has this client id: use another id, or have that session closed"
 	case x.Key != "" && x.Expect == entry.ExpectResume:
 		return CodeNotFound, "session not found: it has expired or never existed"
 	case x.Key != "" && x.SessionsMax > 0 && v.namedOf[principal(x.User, x.Owner)] >= x.SessionsMax:
-		return m.quotaCode(&x.Attach), fmt.Sprintf("access to vhost '%s' refused for user '%s': session limit (%d) is reached",
+		return cx.quotaCode(&x.Attach), fmt.Sprintf("access to vhost '%s' refused for user '%s': session limit (%d) is reached",
 			v.Name, x.User, x.SessionsMax)
 	}
-	if text := m.checkConnectionLimit(v, x.User); text != "" && !(isMigration(x.Connection) && m.has(feature.UnlimitedMigrations)) {
+	if text := v.checkConnectionLimit(x.User); text != "" && !(isMigration(x.Connection) && cx.has(feature.UnlimitedMigrations)) {
 		return CodeNotAllowed, text
 	}
 	return CodeOK, ""
@@ -140,96 +140,6 @@ func (m *Machine) refuseAttach(x *entry.Attach, code Code, text string) {
 		m.fx.List = append(m.fx.List, Effect{Kind: EffectRefused, Command: entry.KindAttach, Code: code,
 			Text: text, Request: x.Request, Node: m.batch.Node})
 	}
-}
-
-// newSession creates a session. It replaces old, which may be nil, and inherits the processes that
-// old refuses.
-func (m *Machine) newSession(v *vhost, old *session, x *entry.AttachOwned) *session {
-	m.header.Sessions++
-	m.touch(&m.header)
-	s := &session{vhost: v, sessionRow: sessionRow{
-		ID:          m.header.Sessions,
-		Epoch:       m.header.Generation<<epochCounterBits + 1,
-		Vhost:       v.Vhost,
-		Node:        m.batch.Node,
-		Incarnation: m.batch.Incarnation,
-		User:        x.User,
-		Owner:       x.Owner,
-		Key:         x.Key,
-		Connection:  x.Connection,
-		Title:       x.Title,
-	}}
-	if s.named() {
-		s.Process = x.Process
-		m.agree(s, &x.Attach)
-	}
-	if old != nil {
-		s.Former = old.Former
-		s.follow(old.Process)
-		s.Released = uint32(old.inFlight())
-		if old.attached() {
-			m.tellTaken(old)
-			m.noteRival(old, s.Connection, old.Connection)
-		}
-		s.conflict = old.conflict
-		if m.observer != nil {
-			m.observer.replaced(old, s, &x.Attach)
-		}
-		m.endSession(old, closed)
-	}
-	m.addSession(s)
-	return s
-}
-
-func (m *Machine) addSession(s *session) {
-	v := s.vhost
-	v.sessions.add(s)
-	s.flyingMax = m.flyingMaxOf(s)
-	m.sessions.add(s)
-	m.session[s.ID] = s
-	s.countClient(1)
-	if s.reports() {
-		v.reporting++
-	}
-	s.countMigrating(1)
-	if s.named() {
-		v.byKey[sessionKey{s.principal(), s.Key}] = s
-		if isExactKey(s.Key) {
-			s.transcript = &transcript{transcriptRow: transcriptRow{Session: s.ID}, session: s}
-		} else {
-			s.countNamed(1)
-			s.indexNamesake(1)
-		}
-		s.indexSubscriber()
-		if !s.attached() {
-			s.countDetached(1)
-		}
-		s.timer = timer{table: tableSession, id: s.ID, owner: s}
-	}
-}
-
-func (s *session) inFlight() int { return int(s.flying) }
-
-// sessionOf returns a command's session. It returns nil if the session is unknown, if the
-// command is from an earlier connection, or if the vhost is leaving its group.
-func (m *Machine) sessionOf(r *entry.Ref) *session {
-	s := m.lastUsed
-	if s == nil || s.ID != r.Session {
-		if s = m.addressed(r.Session); s == nil {
-			return nil
-		}
-		m.lastUsed = s
-	}
-	if s.Epoch != r.Epoch && !entry.IsProvisional(r.Session) {
-		return nil
-	}
-	if s.Node != m.batch.Node || s.Incarnation != m.batch.Incarnation || s.Node == 0 || s.vhost.suspended() {
-		if !m.outlivesConnection(m.resumed) {
-			return nil
-		}
-	}
-	m.payer = s.vhost
-	return s
 }
 
 func (m *Machine) applyDetach(x *entry.Detach) {
@@ -245,8 +155,8 @@ func (m *Machine) applyDetach(x *entry.Detach) {
 	}
 }
 
-func (m *Machine) endsWithAttachment(s *session) bool {
-	return !s.named() || (s.Expiry == 0 && !s.leased() && s.lockedOutUntil() <= m.header.Stamp)
+func (s *session) endsWithAttachment() bool {
+	return !s.named() || (s.Expiry == 0 && !s.leased() && s.lockedOutUntil() <= s.vhost.header.Stamp)
 }
 
 // detach handles the loss of a session's connection. A named session keeps its deliveries and
@@ -255,26 +165,26 @@ func (m *Machine) detach(s *session, how ending) {
 	if s.exact() && !s.attached() { // the command has outlived its connection
 		return
 	}
-	m.endWait(s)
+	s.endWait(&m.context)
 	how = s.unlessDrained(how)
 	if how >= crashed {
-		m.awaitConsumers(s)
+		s.awaitConsumers(&m.context)
 	}
-	if m.endsWithAttachment(s) {
+	if s.endsWithAttachment() {
 		m.endWithConnection(s, how)
 		return
 	}
 	if s.exact() {
-		m.freeze(s)
+		s.freeze(&m.context)
 	} else {
 		m.parkAll(s, false)
 	}
-	m.startWill(s)
+	s.startWill(&m.context)
 	s.setClient(client{})
 	s.counters().SessionsClosed++
 	s.setNode(0)
 	s.Incarnation = 0
-	m.startExpiry(s, m.header.Stamp)
+	s.startExpiry(m.header.Stamp)
 	s.Adopt = 0
 	s.Crashed = how >= crashed && m.has(feature.AutoDeleteSurvivesCrash)
 	s.countDetached(1)
@@ -290,7 +200,7 @@ func (m *Machine) applyEnd(x *entry.End) {
 
 // closeCleanly answers an End. It detaches a session that outlives a clean close, and ends any other.
 func (m *Machine) closeCleanly(s *session, ifKept, otherwise ending) {
-	if e := m.emit(s, EffectReply, 0); e != nil {
+	if e := s.emit(&m.context, EffectReply, 0); e != nil {
 		e.Command = entry.KindEnd
 	}
 	if s.exact() && s.parks() {
@@ -317,7 +227,7 @@ func (m *Machine) applySessionClose(x *entry.SessionClose) {
 	if s == nil || s.vhost.suspended() {
 		return
 	}
-	m.tellClosed(s, x.Text)
+	s.tellClosed(&m.context, x.Text)
 	if m.observer != nil {
 		m.observer.closed(s, x.Text)
 	}
@@ -325,11 +235,11 @@ func (m *Machine) applySessionClose(x *entry.SessionClose) {
 }
 
 // tellClosed tells a session's connection, if it has one, that an operator has closed it.
-func (m *Machine) tellClosed(s *session, text string) {
+func (s *session) tellClosed(cx *context, text string) {
 	if !s.attached() {
 		return
 	}
-	if e := m.emit(s, EffectDetached, 0); e != nil {
+	if e := s.emit(cx, EffectDetached, 0); e != nil {
 		e.Command = entry.KindSessionClose
 		e.Text = text
 	}
@@ -337,11 +247,11 @@ func (m *Machine) tellClosed(s *session, text string) {
 
 // end closes a session's channels, deletes its exclusive queues and removes the session.
 func (m *Machine) end(s *session, how ending) {
-	m.endWait(s)
+	s.endWait(&m.context)
 	m.steps += stepsObject
 	m.closeChannels(s, how, false)
 	m.forgetPublishes(s)
-	m.endSubscriber(s)
+	s.endSubscriber(&m.context)
 	if s.attached() {
 		s.counters().SessionsClosed++
 	}
@@ -350,7 +260,7 @@ func (m *Machine) end(s *session, how ending) {
 	for _, q := range slices.Backward(exclusive) {
 		m.dissolveQueue(q)
 	}
-	m.unlistQueues(s.vhost, exclusive)
+	s.vhost.unlistQueues(&m.context, exclusive)
 	for len(s.generated) > 0 {
 		m.unnamed(s.generated[len(s.generated)-1])
 	}
@@ -369,7 +279,7 @@ func (m *Machine) end(s *session, how ending) {
 			s.countDetached(-1)
 		}
 		if s.exact() {
-			m.endTranscript(s.transcript)
+			s.transcript.end(&m.context)
 		}
 		if s.parks() {
 			s.countNamed(-1)
@@ -405,3 +315,11 @@ func (m *Machine) closeChannels(s *session, how ending, keep bool) {
 
 // attaching is any of the commands that attach a session.
 type attaching interface{ Plain() *entry.Attach }
+
+// missingText returns the refusal for a client whose vhost does not serve in this group.
+func (m *Machine) missingText(x *entry.Attach) string {
+	if m.restoringByID(x.VhostID) != nil {
+		return "vhost " + x.Vhost + " is incomplete, because its restore from a backup has not finished"
+	}
+	return "vhost " + x.Vhost + " not found"
+}

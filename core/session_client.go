@@ -4,13 +4,9 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
-
-// ArgumentNoLocal is the queue argument of a subscription that skips its own client's messages. Its
-// value is the client's id as entry.AttachClient has it. An exclusive queue skips the messages of
-// the connection that owns it, any other queue those of every connection with that id.
-const ArgumentNoLocal = "x-no-local"
 
 // client describes a session's current connection. Only entry.AttachClient sets the fields that
 // identify the client.
@@ -24,52 +20,52 @@ type client struct {
 
 // codeClient codes the optional end of a session's row. It writes nothing if those fields are all
 // zero, which keeps the format of version 0.2.0.
-func (s *sessionRow) codeClient(c *rowCoder) {
+func (s *sessionRow) codeClient(c *codec.Coder) {
 	delayed := s.sessionDelays != sessionDelays{} || s.ExcusedLag != 0 || s.Title != ""
 	forResume := delayed || s.Abandoned || s.Stub != "" || (len(s.Bookmarks) > 0 && s.Bookmarks[0] != bookmark{})
 	afterSlow := s.Draining != entry.PauseNone || forResume
 	later := s.FirstID != 0 || s.Protocol != 0 || s.Slow || afterSlow
 	allZero := s.client == (client{}) && s.Owner == "" && s.Barred == 0 && !later
-	if (c.encoding && allZero) || (!c.encoding && len(c.buf) == 0) {
+	if (c.Encoding && allZero) || (!c.Encoding && len(c.Buf) == 0) {
 		return
 	}
-	if c.encoding && s.Key != "" && !s.Crashed {
-		c.boolean(&s.Crashed) // terms omits a false Crashed, but decodes one if more fields follow
+	if c.Encoding && s.Key != "" && !s.Crashed {
+		c.Bool(&s.Crashed) // terms omits a false Crashed, but decodes one if more fields follow
 	}
-	c.str(&s.ClientID)
-	c.boolean(&s.Sole)
-	c.u64(&s.Parent)
-	if c.tail(s.Owner != "" || s.Barred != 0 || later) {
-		c.str(&s.Owner)
+	c.Text(&s.ClientID)
+	c.Bool(&s.Sole)
+	c.U64(&s.Parent)
+	if c.Tail(s.Owner != "" || s.Barred != 0 || later) {
+		c.Text(&s.Owner)
 	}
-	if c.tail(s.Barred != 0 || later) {
-		c.u8((*uint8)(&s.Barred))
+	if c.Tail(s.Barred != 0 || later) {
+		c.U8((*uint8)(&s.Barred))
 	}
-	if c.tail(later) {
-		c.u64(&s.FirstID)
+	if c.Tail(later) {
+		c.U64(&s.FirstID)
 	}
-	if c.tail(s.Protocol != 0 || s.Slow || afterSlow) {
-		c.u8((*uint8)(&s.Protocol))
+	if c.Tail(s.Protocol != 0 || s.Slow || afterSlow) {
+		c.U8((*uint8)(&s.Protocol))
 	}
-	if c.tail(s.Slow || afterSlow) {
-		c.boolean(&s.Slow)
+	if c.Tail(s.Slow || afterSlow) {
+		c.Bool(&s.Slow)
 	}
-	if c.tail(afterSlow) {
-		c.u8((*uint8)(&s.Draining))
+	if c.Tail(afterSlow) {
+		c.U8((*uint8)(&s.Draining))
 	}
-	if c.tail(forResume) {
-		c.boolean(&s.Abandoned)
+	if c.Tail(forResume) {
+		c.Bool(&s.Abandoned)
 		s.codeBookmarks(c)
 	}
-	if c.tail(s.Stub != "" || delayed) {
-		c.str(&s.Stub)
+	if c.Tail(s.Stub != "" || delayed) {
+		c.Text(&s.Stub)
 	}
-	if c.tail(delayed) {
+	if c.Tail(delayed) {
 		s.sessionDelays.code(c)
-		c.u32(&s.ExcusedLag)
+		c.U32(&s.ExcusedLag)
 	}
-	if c.tail(s.Title != "") {
-		c.str(&s.Title)
+	if c.Tail(s.Title != "") {
+		c.Text(&s.Title)
 	}
 }
 
@@ -154,22 +150,41 @@ func (m *View) SoleClient(vhost, clientID string) (session, node uint64) {
 
 // skipLocal returns routes without the no-local queues, which take no messages from the client of
 // s. key and name are the message's routing key and publication.topic.
-func (m *Machine) skipLocal(s *session, routes []uint32, key []byte, name string) []uint32 {
-	if !m.has(feature.ClientIdentity) {
+func (s *session) skipLocal(cx *context, routes []uint32, key []byte, name string) []uint32 {
+	if !cx.has(feature.ClientIdentity) {
 		return routes
 	}
-	m.steps += len(routes) * stepsVisit
+	cx.steps += len(routes) * stepsVisit
 	return slices.DeleteFunc(routes, func(id uint32) bool {
 		q := s.vhost.queueByID(id)
 		if s.subscriber != nil && q.Owner == s.ID {
-			return m.skipsOwn(s.subscriber, q, key, name)
+			return s.subscriber.skipsOwn(cx, q, key, name)
 		}
-		if q.set.noLocal == "" {
+		if q.set.NoLocal == "" {
 			return false
 		}
 		if q.Owner != 0 {
 			return q.Owner == s.ID || q.Owner == s.Parent
 		}
-		return q.set.noLocal == s.ClientID
+		return q.set.NoLocal == s.ClientID
 	})
+}
+
+func (m *Machine) applySetProtocol(x *entry.SetProtocol) {
+	s := m.sessionOf(&x.Ref)
+	if s == nil || !m.has(feature.ProtocolCounters) || x.Protocol >= entry.Protocols {
+		return
+	}
+	s.Protocol = x.Protocol
+	s.counted = nil
+	m.touch(s)
+}
+
+// protocol returns the protocol of the session's client. Of the AMQP clients, only those of version
+// 1.0 register a client id.
+func (s *session) protocol() entry.Protocol {
+	if s.Protocol == 0 && s.client != (client{Draining: s.Draining}) {
+		return entry.ProtocolAMQP10
+	}
+	return s.Protocol
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -30,7 +31,7 @@ type windowRow struct {
 	Stamp   int64  // when the newest id was recorded
 	Digests []byte
 
-	Extension int64 // the milliseconds since Stamp that do not count; see excuseWindow
+	Extension int64 // the milliseconds since Stamp that do not count; see excuse
 	Excused   int64 // the vhost's Downtime that Extension allows for
 }
 
@@ -42,15 +43,15 @@ type window struct {
 	timer   timer
 }
 
-func (w *window) key(dst []byte) []byte { return keyOf(dst, tableWindow, w.Session, w.Chunk) }
-func (w *windowRow) code(c *rowCoder) {
-	c.u64(&w.Session)
-	c.u64(&w.Chunk)
-	c.i64(&w.Stamp)
-	c.bytes(&w.Digests)
-	if c.tail(w.Extension != 0 || w.Excused != 0) {
-		c.i64(&w.Extension)
-		c.i64(&w.Excused)
+func (w *window) key(dst []byte) []byte { return codec.Key(dst, tableWindow, w.Session, w.Chunk) }
+func (w *windowRow) code(c *codec.Coder) {
+	c.U64(&w.Session)
+	c.U64(&w.Chunk)
+	c.I64(&w.Stamp)
+	c.Bytes(&w.Digests)
+	if c.Tail(w.Extension != 0 || w.Excused != 0) {
+		c.I64(&w.Extension)
+		c.I64(&w.Excused)
 	}
 }
 
@@ -75,7 +76,7 @@ func (w *window) due(m *Machine) {
 	if w.gone {
 		return
 	}
-	m.excuseWindow(w)
+	w.excuse(&m.context)
 	if w.deadline() <= m.header.Stamp {
 		m.dropWindow(w)
 	}
@@ -92,7 +93,7 @@ type dedup struct {
 func (d *dedup) add(w *window) {
 	d.windows.add(w)
 	w.session.windows = append(w.session.windows, w)
-	w.timer = timer{table: tableWindow, id: w.Chunk, owner: w}
+	w.timer = timer{Table: tableWindow, ID: w.Chunk, Owner: w}
 	w.each(d.note)
 }
 
@@ -111,10 +112,10 @@ type token struct {
 	Sequence  uint64
 }
 
-func (t *token) code(c *rowCoder) {
-	c.bytes(&t.Digest)
-	c.bytes(&t.Publisher)
-	c.u64(&t.Sequence)
+func (t *token) code(c *codec.Coder) {
+	c.Bytes(&t.Digest)
+	c.Bytes(&t.Publisher)
+	c.U64(&t.Sequence)
 }
 
 func (t *token) none() bool { return len(t.Digest) == 0 && t.Sequence == 0 && len(t.Publisher) == 0 }
@@ -263,16 +264,16 @@ func (m *Machine) deduplicate(h *channel, p *publication) (proceed bool) {
 	if m.observer != nil && (known == isRepeated || h.Confirm) {
 		m.observer.recognised(h.session.vhost, known)
 	}
-	m.dropParts(h)
+	h.dropParts(&m.context)
 	switch {
 	case known == isRepeated:
 		m.counts.Duplicates++
-		m.confirm(h, EffectConfirmed, "")
+		h.confirm(&m.context, EffectConfirmed, "")
 	case h.Confirm:
-		if m.onlyResends(h.session) {
-			m.reportDiscards(h.session, 1, tooOldText)
+		if h.session.onlyResends() {
+			h.session.reportDiscards(&m.context, 1, tooOldText)
 		}
-		m.confirm(h, EffectNacked, "")
+		h.confirm(&m.context, EffectNacked, "")
 	default:
 		m.refuse(h, entry.KindPublish, CodePreconditionFailed, tooOldText)
 	}
@@ -302,4 +303,20 @@ func (m *Machine) tooOld(h *channel) bool {
 		}
 	}
 	return false
+}
+
+// slideWindow drops a session's oldest deduplication ids. That counts as a reached limit only if
+// they are so new that the client cannot have received their confirms.
+func (m *Machine) slideWindow(s *session) {
+	if s.windows[0].Stamp == m.header.Stamp {
+		s.vhost.noteLimit(&m.work.Limits.SessionIDs, "a session of user", s.User)
+	}
+	m.dropWindow(s.windows[0])
+}
+
+// evictWindow drops the oldest deduplication ids in the whole group.
+func (m *Machine) evictWindow() {
+	w := m.dedup.windows.oldest()
+	w.session.vhost.noteLimit(&m.work.Limits.GroupIDs, "a session of user", w.session.User)
+	m.dropWindow(w)
 }

@@ -47,11 +47,11 @@ func (m *Machine) applyDrain(x *entry.Drain) {
 	}
 	if pause := min(x.Pause, entry.PauseAll); pause > s.Draining {
 		s.Draining = pause
-		m.awaitConsumers(s) // the client may close its connection by itself
+		s.awaitConsumers(&m.context) // the client may close its connection by itself
 		m.touch(s)
 	}
-	unsettled, autoAck := m.countJobs(s)
-	if e := m.emit(s, EffectReply, 0); e != nil {
+	unsettled, autoAck := s.countJobs(&m.context)
+	if e := s.emit(&m.context, EffectReply, 0); e != nil {
 		e.Command = entry.KindDrain
 		e.Count = uint32(max(unsettled, 0))
 		e.NoAck = autoAck
@@ -60,12 +60,12 @@ func (m *Machine) applyDrain(x *entry.Drain) {
 
 // countJobs returns the contents of the reply to an entry.Drain. It leaves out the deliveries that the
 // present connection has not received.
-func (m *Machine) countJobs(s *session) (unsettled int, autoAck bool) {
+func (s *session) countJobs(cx *context) (unsettled int, autoAck bool) {
 	unsettled = int(s.flying - s.noAck)
 	for _, h := range s.channels {
-		m.steps += (1 + len(h.consumers)) * stepsVisit
+		cx.steps += (1 + len(h.consumers)) * stepsVisit
 		if h.Dead {
-			if h.Parked || !m.awaitsWriter(s) { // any other has only no-ack deliveries
+			if h.Parked || !s.awaitsWriter() { // any other has only no-ack deliveries
 				unsettled -= h.flight.Len()
 			}
 			continue

@@ -49,7 +49,7 @@ func (m *Machine) applyAnsweredEarly(x *entry.AnsweredEarly) {
 	case entry.KindQueueDeclare:
 		s.counters().QueuesDeclared += uint64(x.Count)
 		if h := s.channel(x.Channel); h != nil {
-			m.noteDeclared(h, x.Queue)
+			h.noteDeclared(&m.context, x.Queue)
 		}
 	case entry.KindGet:
 		q := s.vhost.queueByName[x.Queue]
@@ -87,7 +87,7 @@ func (m *Machine) applyBarrier(x *entry.Barrier) {
 	if s == nil {
 		return
 	}
-	if e := m.emit(s, EffectReply, 0); e != nil {
+	if e := s.emit(&m.context, EffectReply, 0); e != nil {
 		e.Command = entry.KindBarrier
 		e.Request = x.Number
 		e.Count = uint32(m.holdings(s))

@@ -37,23 +37,23 @@ func (s *session) blameAtResume(process string) blame {
 }
 
 // countsAbandoned reports whether a session's failures are counted by its abandoned connections.
-func (m *Machine) countsAbandoned(s *session) bool {
-	return s.named() && s.Process == "" && m.has(feature.AbandonedDeliveries)
+func (s *session) countsAbandoned() bool {
+	return s.named() && s.Process == "" && s.vhost.has(feature.AbandonedDeliveries)
 }
 
 func (m *Machine) applyAbandoned(x *entry.Abandoned) {
 	s := m.session[x.Session]
-	if s == nil || s.vhost.suspended() || !m.countsAbandoned(s) || s.mayHaveGivenUp() {
+	if s == nil || s.vhost.suspended() || !s.countsAbandoned() || s.mayHaveGivenUp() {
 		return
 	}
 	switch {
 	case s.exact() && (x.Epoch < s.Epoch || !s.attached()):
 	case x.Epoch < s.Epoch: // a replaced client may only be too busy to answer, so its other deliveries are spared
 		m.payer = s.vhost
-		m.failOldest(s, flagAgain)
+		s.failOldest(&m.context, flagAgain)
 	case m.sessionOf(&x.Ref) == nil:
 	case s.subscriber != nil: // the node fetches deliveries in advance, which the client has not seen
-		m.failOldest(s, 0)
+		s.failOldest(&m.context, 0)
 	default:
 		s.Abandoned = true
 		m.touch(s)
@@ -62,8 +62,8 @@ func (m *Machine) applyAbandoned(x *entry.Abandoned) {
 
 // failOldest counts a failure for the oldest delivery of each channel, if it has the required flags and
 // a delivery limit. The next resume enforces the limit.
-func (m *Machine) failOldest(s *session, required uint32) {
-	m.steps += len(s.channels) * stepsVisit
+func (s *session) failOldest(cx *context, required uint32) {
+	cx.steps += len(s.channels) * stepsVisit
 	for _, h := range s.channels {
 		tag := h.flight.Next(1)
 		if tag == 0 || !h.unsettled(tag) {
@@ -72,7 +72,7 @@ func (m *Machine) failOldest(s *session, required uint32) {
 		r := *h.flight.Get(tag)
 		if q := s.vhost.queueByID(r.Queue); q != nil && q.deliveryLimit() != none && r.Flags&required == required {
 			countFailure(&r.Ref)
-			m.mark(h, tag, r.Flags, ^uint32(0))
+			h.mark(cx, tag, r.Flags, ^uint32(0))
 		}
 	}
 }

@@ -156,13 +156,13 @@ func (m *Machine) applySessionHandOver(x *entry.SessionHandOver) {
 	m.payer = v
 	if !s.parks() {
 		if x.User == "" && !v.tearingDown() {
-			m.tellClosed(s, x.Text)
+			s.tellClosed(&m.context, x.Text)
 			m.endWithConnection(s, revoked)
 		}
 		return
 	}
 	if own := v.byKey[heir]; x.User != "" && own != nil && s.mayReplace(own) && !v.tearingDown() {
-		m.tellClosed(own, x.Text)
+		own.tellClosed(&m.context, x.Text)
 		m.endSession(own, closed)
 	}
 	if v.tearingDown() || (x.User != "" && v.byKey[heir] != nil) { // a teardown may be ending s
@@ -185,15 +185,15 @@ func (m *Machine) applySessionHandOver(x *entry.SessionHandOver) {
 // session has outlived its connection.
 func (m *Machine) revoke(s *session, text string) (stays bool) {
 	if w := s.will(); w != nil {
-		m.dropStored(w)
+		w.drop(&m.context)
 	}
 	if s.exact() { // or the former user's ticket could resume it
 		m.returnNoAck(s)
 		m.endExactness(s)
 	}
 	if s.attached() {
-		m.tellClosed(s, text)
-		stays = !m.endsWithAttachment(s)
+		s.tellClosed(&m.context, text)
+		stays = !s.endsWithAttachment()
 		m.detach(s, revoked)
 		if !stays {
 			return false

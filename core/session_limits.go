@@ -68,22 +68,22 @@ func (c *consumer) paused() bool {
 }
 
 // countFlight counts a new delivery towards its session's limit on unsettled deliveries.
-func (m *Machine) countFlight(s *session, noAck bool) {
+func (s *session) countFlight(cx *context, noAck bool) {
 	if noAck {
 		s.noAck++
 	}
 	s.flying++
-	if s.flying < s.flyingMax || !m.has(feature.SessionLimits) {
+	if s.flying < s.flyingMax || !cx.has(feature.SessionLimits) {
 		return
 	}
-	if o := &m.work.Limits.InFlight; o.Stamp != m.header.Stamp {
+	if o := &cx.work.Limits.InFlight; o.Stamp != cx.header.Stamp {
 		s.vhost.noteLimit(o, "a session of user", s.User)
 	}
 }
 
 // uncountFlight subtracts a delivery from its session's unsettled ones, and resumes the consumers
 // that the session's limit had paused.
-func (m *Machine) uncountFlight(s *session, flags uint32) {
+func (s *session) uncountFlight(cx *context, flags uint32) {
 	if flags&flagNoAck != 0 {
 		s.noAck--
 	}
@@ -96,34 +96,34 @@ func (m *Machine) uncountFlight(s *session, flags uint32) {
 	if s.pressure() == before {
 		return
 	}
-	m.steps += len(s.channels) * stepsVisit
+	cx.steps += len(s.channels) * stepsVisit
 	for _, h := range s.channels {
-		m.regainAll(h)
+		h.regainAll(cx)
 	}
 }
 
 // checkGet refuses a basic.get if the session has too many unsettled deliveries, since replying
 // that the queue is empty would be untrue.
-func (m *Machine) checkGet(h *channel) (Code, string) {
+func (h *channel) checkGet(cx *context) (Code, string) {
 	if !h.session.pauses(h.flight.Len()) {
 		return CodeOK, ""
 	}
 	return CodePreconditionFailed, fmt.Sprintf("the session has reached the limit of %d unacknowledged deliveries: "+
-		"acknowledge some before the next basic.get", m.bounds.inFlight)
+		"acknowledge some before the next basic.get", cx.bounds.inFlight)
 }
 
-// checkSessionConsumers refuses a new consumer if a named session has reached its limit of
+// checkConsumers refuses a new consumer if a named session has reached its limit of
 // consumers.
-func (m *Machine) checkSessionConsumers(s *session) (Code, string) {
-	if !s.named() || !m.has(feature.SessionLimits) {
+func (s *session) checkConsumers(cx *context) (Code, string) {
+	if !s.named() || !cx.has(feature.SessionLimits) {
 		return CodeOK, ""
 	}
-	m.steps += len(s.channels)
-	if s.consumerCount() < m.bounds.sessionConsumers {
+	cx.steps += len(s.channels)
+	if s.consumerCount() < cx.bounds.sessionConsumers {
 		return CodeOK, ""
 	}
 	return CodeNotAllowed, fmt.Sprintf("the session has reached the limit of %d consumers: "+
-		"spread them over more connections", m.bounds.sessionConsumers)
+		"spread them over more connections", cx.bounds.sessionConsumers)
 }
 
 func (s *session) consumerCount() (n int) {
@@ -135,13 +135,13 @@ func (s *session) consumerCount() (n int) {
 
 // weight returns how much an uncommitted publish counts towards its session's limit on
 // transactions: 1, plus 1 for each KiB of memory that its routes and keys take.
-func (p *pending) weight() int { return 1 + (8*len(p.Routes)+p.Annotations.annotationData.size())>>10 }
+func (p *pending) weight() int { return 1 + (8*len(p.Routes)+p.Annotations.Data.Size())>>10 }
 
 // transactionsFull reports whether a session's open transactions exceed their common limit.
-func (m *Machine) transactionsFull(s *session) bool {
-	return int(s.reserved+s.pending) > m.bounds.transacted && m.has(feature.SessionLimits)
+func (s *session) transactionsFull(cx *context) bool {
+	return int(s.reserved+s.pending) > cx.bounds.transacted && cx.has(feature.SessionLimits)
 }
 
-func (m *Machine) transactionsFullText() string {
-	return tooLarge(m.bounds.transacted, "uncommitted publishes and acknowledged deliveries on one connection")
+func (g *groupWide) transactionsFullText() string {
+	return tooLarge(g.bounds.transacted, "uncommitted publishes and acknowledged deliveries on one connection")
 }

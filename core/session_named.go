@@ -4,6 +4,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -52,32 +53,27 @@ type takeover struct {
 	Answered bool // the old connection turned out to be alive
 }
 
-func (t *terms) code(c *rowCoder) {
-	c.u8((*uint8)(&t.State))
-	c.str(&t.Process)
-	c.u64s(&t.Former)
-	c.u32(&t.Expiry)
-	c.boolean(&t.KeepInFlight)
-	c.boolean(&t.KeepOnClose)
-	c.str(&t.Address)
-	c.i64(&t.Left)
-	c.i64(&t.Adopt)
-	c.u32(&t.Released)
-	n := uint64(len(t.Takeovers))
-	c.count(&n)
-	if !c.encoding && n > 0 {
-		t.Takeovers = make([]takeover, n)
-	}
-	for i := range t.Takeovers {
+func (t *terms) code(c *codec.Coder) {
+	c.U8((*uint8)(&t.State))
+	c.Text(&t.Process)
+	c.U64s(&t.Former)
+	c.U32(&t.Expiry)
+	c.Bool(&t.KeepInFlight)
+	c.Bool(&t.KeepOnClose)
+	c.Text(&t.Address)
+	c.I64(&t.Left)
+	c.I64(&t.Adopt)
+	c.U32(&t.Released)
+	for i := range codec.Len(c, &t.Takeovers) {
 		x := &t.Takeovers[i]
-		c.u64(&x.Epoch)
-		c.i64(&x.Stamp)
-		c.boolean(&x.Answered)
+		c.U64(&x.Epoch)
+		c.I64(&x.Stamp)
+		c.Bool(&x.Answered)
 	}
-	c.i64(&t.Contended)
-	c.u64(&t.Tags)
-	if (c.encoding && t.Crashed) || (!c.encoding && len(c.buf) > 0) { // the field does not exist in version 0.1.0
-		c.boolean(&t.Crashed)
+	c.I64(&t.Contended)
+	c.U64(&t.Tags)
+	if (c.Encoding && t.Crashed) || (!c.Encoding && len(c.Buf) > 0) { // the field does not exist in version 0.1.0
+		c.Bool(&t.Crashed)
 	}
 }
 
@@ -154,10 +150,10 @@ func (s *session) due(m *Machine) {
 	if s.gone || !s.named() {
 		return
 	}
-	m.excuseDueSession(s)
+	s.excuseIfDue(&m.context)
 	switch {
 	case s.exact() && s.transcript.overflows():
-		m.forgetEffects(s.transcript, s.transcript.Last)
+		s.transcript.forgetEffects(&m.context, s.transcript.Last)
 		m.applySessionClose(&entry.SessionClose{Session: s.ID, Text: overflowText})
 	case !s.attached() && s.Left != 0 && s.expires() <= m.header.Stamp:
 		if s.leased() && m.endLease(s) {
@@ -174,24 +170,24 @@ func (s *session) due(m *Machine) {
 }
 
 // restartExpiry restarts the timer of a named session.
-func (m *Machine) restartExpiry(s *session) {
+func (s *session) restartExpiry(cx *context) {
 	if !s.named() {
 		return
 	}
-	m.excuseSession(s)
+	s.excuse(cx)
 	switch {
 	case !s.attached():
-		m.startExpiry(s, m.header.Stamp)
-		m.restartWill(s)
-		if m.has(feature.FairTimers) { // its deduplication ids must not expire before it
-			s.Renewed = m.header.Stamp
+		s.startExpiry(cx.header.Stamp)
+		s.restartWill(cx)
+		if cx.has(feature.FairTimers) { // its deduplication ids must not expire before it
+			s.Renewed = cx.header.Stamp
 		}
 	case s.Adopt != 0:
-		s.Adopt = m.header.Stamp + adoptWait
+		s.Adopt = cx.header.Stamp + adoptWait
 	default:
 		return
 	}
-	m.touch(s)
+	cx.touch(s)
 }
 
 // promoteSessions starts a new generation, whose epochs order above all of the former primary's.
@@ -208,7 +204,7 @@ func (m *Machine) promoteSessions(generation uint64) {
 // Delivery tags jump past any that the former primary may have assigned, also on channels that the
 // standby never saw. The expiry starts with the first leader, because the last stamp is old.
 func (m *Machine) promoteSession(s *session, generation uint64) {
-	if !s.named() || (s.attached() && m.endsWithAttachment(s)) {
+	if !s.named() || (s.attached() && s.endsWithAttachment()) {
 		m.endWithConnection(s, s.unlessDrained(crashed))
 		return
 	}
@@ -226,17 +222,17 @@ func (m *Machine) promoteSession(s *session, generation uint64) {
 		return
 	}
 	s.Epoch = generation << epochCounterBits
-	m.pauseWill(s)
-	m.jumpTags(s)
+	s.pauseWill(&m.context)
+	s.jumpTags(&m.context)
 }
 
 // jumpTags advances a session's delivery tags past any that a former primary may have assigned.
-func (m *Machine) jumpTags(s *session) {
+func (s *session) jumpTags(cx *context) {
 	s.Tags += gapTags
-	m.touch(s)
+	cx.touch(s)
 	for _, h := range s.channels {
 		h.LastTag += gapTags
 		h.flight.Loaded(h.LastTag)
-		m.touch(h)
+		cx.touch(h)
 	}
 }

@@ -5,6 +5,9 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/settings"
+	"github.com/understudy-mq/understudy/core/message"
 )
 
 // argumentSessionName labels a server-named queue within its session. A later declare with the same
@@ -18,14 +21,14 @@ type naming struct {
 	Claimed uint64 // epoch in which it was last declared
 }
 
-func (n *naming) code(c *rowCoder) {
-	c.u64(&n.Maker)
-	c.u16(&n.MadeOn)
-	c.u64(&n.Claimed)
+func (n *naming) code(c *codec.Coder) {
+	c.U64(&n.Maker)
+	c.U16(&n.MadeOn)
+	c.U64(&n.Claimed)
 }
 
 // claimName notes that a channel has declared a server-named queue.
-func (m *Machine) claimName(h *channel, q *queue) {
+func (q *queue) claimName(cx *context, h *channel) {
 	s := h.session
 	switch {
 	case !s.parks() || !q.Generated || (q.Maker != 0 && q.Maker != s.ID):
@@ -37,7 +40,7 @@ func (m *Machine) claimName(h *channel, q *queue) {
 		s.generated = slices.Insert(s.generated, at, q)
 	}
 	q.Claimed = s.Epoch
-	m.touch(q)
+	cx.touch(q)
 }
 
 // unnamed unlinks a server-named queue from the session that declared it.
@@ -53,17 +56,17 @@ func (m *Machine) unnamed(q *queue) {
 // declaredBefore returns the session's server-named queue that a new declare repeats, or nil. That
 // is the one with the same x-session-name, or else the only equivalent one that this connection has
 // not yet declared.
-func (m *Machine) declaredBefore(h *channel, x *entry.QueueDeclare) *queue {
+func (h *channel) declaredBefore(cx *context, x *entry.QueueDeclare) *queue {
 	if h.session.vhost.queueByName[x.Name] != nil {
 		return nil
 	}
-	name, _ := tableOf(x.Arguments).Get(argumentSessionName)
+	name, _ := message.TableOf(x.Arguments).Get(argumentSessionName)
 	var found *queue
 	for _, q := range h.session.generated {
-		m.steps += stepsVisit + len(q.Arguments)/rowBytes
+		cx.steps += stepsVisit + len(q.Arguments)/rowBytes
 		if name != nil {
-			m.steps += len(q.Arguments) + len(x.Arguments)/rowBytes
-			if has, _ := tableOf(q.Arguments).Get(argumentSessionName); has != nil && sameValue(has, name) {
+			cx.steps += len(q.Arguments) + len(x.Arguments)/rowBytes
+			if has, _ := message.TableOf(q.Arguments).Get(argumentSessionName); has != nil && settings.SameValue(has, name) {
 				return q
 			}
 			continue

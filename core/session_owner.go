@@ -86,7 +86,7 @@ func (m *Machine) returnUnreadable(s *session, x *entry.AttachOwned) {
 	for _, h := range s.channels {
 		if how == revoked && s.subscriber == nil { // or the refusal of the consumer's return would delete its queue
 			claims := slices.DeleteFunc(slices.Clone(h.consumers), func(c *consumer) bool {
-				return !names[c.queue.Name] || !c.queue.AutoDelete || !m.outlasts(c.queue, how)
+				return !names[c.queue.Name] || !c.queue.AutoDelete || !c.queue.outlasts(how)
 			})
 			m.steps += len(h.consumers) * stepsVisit
 			m.removeConsumers(claims, slices.All(claims))

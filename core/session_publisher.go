@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 )
 
 // A publisher that numbers its messages is deduplicated in constant space: its highest sequence
@@ -36,16 +37,16 @@ type publisher struct {
 }
 
 func (p *publisher) key(dst []byte) []byte {
-	return append(keyOf(dst, tablePublisher, p.Session), p.Name...)
+	return append(codec.Key(dst, tablePublisher, p.Session), p.Name...)
 }
 
-func (p *publisherRow) code(c *rowCoder) {
-	c.u64(&p.Session)
-	c.str(&p.Name)
-	c.u64(&p.Highest)
-	c.bytes(&p.Bits)
-	if c.tail(len(p.Checksums) > 0) {
-		c.bytes(&p.Checksums)
+func (p *publisherRow) code(c *codec.Coder) {
+	c.U64(&p.Session)
+	c.Text(&p.Name)
+	c.U64(&p.Highest)
+	c.Bytes(&p.Bits)
+	if c.Tail(len(p.Checksums) > 0) {
+		c.Bytes(&p.Checksums)
 	}
 }
 
@@ -144,4 +145,16 @@ func (m *Machine) checkPublisher(s *session, t *token) (Code, string) {
 			fmt.Sprintf("the Raft group has reached the limit of %d publishers: reuse names, or close unused sessions", m.bounds.numbering)
 	}
 	return CodeOK, ""
+}
+
+func (m *Machine) loadPublisher(c *codec.Coder) {
+	p := &publisher{meta: meta{stored: true}}
+	p.code(c)
+	if len(p.Bits) != sequenceBits/8 && c.Err == nil {
+		c.Fail("a publisher's window has the wrong size")
+	}
+	if s := m.ownerOf(c, p.Session); s != nil {
+		s.publishers = append(s.publishers, p)
+		m.dedup.publishers++
+	}
 }

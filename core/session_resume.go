@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/annotation"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -38,22 +40,17 @@ type resent struct {
 	After uint64 // the channel's highest tag at the time of the redelivery
 }
 
-func (a *again) code(c *rowCoder) {
-	c.boolean(&a.Resumed)
+func (a *again) code(c *codec.Coder) {
+	c.Bool(&a.Resumed)
 	if !a.Resumed {
 		return
 	}
-	c.boolean(&a.Parked)
-	c.u32(&a.Owed)
-	c.u32(&a.OwedGets)
-	n := uint64(len(a.Resent))
-	c.count(&n)
-	if !c.encoding && n > 0 {
-		a.Resent = make([]resent, n)
-	}
-	for i := range a.Resent {
-		c.u64(&a.Resent[i].Tag)
-		c.u64(&a.Resent[i].After)
+	c.Bool(&a.Parked)
+	c.U32(&a.Owed)
+	c.U32(&a.OwedGets)
+	for i := range codec.Len(c, &a.Resent) {
+		c.U64(&a.Resent[i].Tag)
+		c.U64(&a.Resent[i].After)
 	}
 }
 
@@ -72,18 +69,18 @@ func (m *Machine) parkAll(s *session, keep bool) {
 	s.channels = kept
 	s.lastUsed = nil
 	if m.has(feature.YieldingEndsAtParking) {
-		m.endYielding(s)
+		s.endYielding(&m.context)
 	}
 }
 
 // endYielding lets the single active consumers continue that were yielding to those of a parked session.
-func (m *Machine) endYielding(s *session) {
+func (s *session) endYielding(cx *context) {
 	seen := map[*queue]bool{}
 	for _, h := range s.channels {
 		for _, c := range h.consumers {
-			if q := c.queue; q.set.singleActive && !seen[q] {
+			if q := c.queue; q.set.SingleActive && !seen[q] {
 				seen[q] = true
-				m.replaceActive(q)
+				q.replaceActive(cx)
 			}
 		}
 	}
@@ -98,12 +95,12 @@ func (h *channel) empty() bool {
 func (m *Machine) park(h *channel, keep bool) {
 	m.reportChannelClosed(h)
 	m.rollback(h)
-	m.dropParts(h)
-	m.passOnUnsent(h)
+	h.dropParts(&m.context)
+	h.passOnUnsent(&m.context)
 	for tag := h.flight.Next(1); tag != 0 && !keep; tag = h.flight.Next(tag + 1) {
 		switch {
 		case h.flight.Get(tag).Flags&flagNoAck == 0:
-		case m.mayRepeatNoAck(h.session):
+		case h.session.mayRepeatNoAck():
 			m.undoDelivery(h, tag, flagRedelivered)
 		default:
 			m.drop(h, tag)
@@ -112,8 +109,8 @@ func (m *Machine) park(h *channel, keep bool) {
 	for _, c := range h.consumers {
 		c.queue.leave(c)
 		c.Claim = true
-		m.reviewFitting(c.queue)
-		m.setStretched(c.queue, false)
+		c.queue.reviewFitting(&m.context)
+		c.queue.setStretched(&m.context, false)
 		m.touch(c)
 	}
 	m.steps += h.flight.Len() * stepsVisit
@@ -145,9 +142,9 @@ func (m *Machine) resume(s *session, x *entry.AttachOwned) {
 		if !changed {
 			s.noteTakeover(m.header.Stamp)
 		}
-		m.tellTaken(s)
-		m.startWill(s)
-		m.parkAll(s, s.subscriber != nil && m.awaitsWriter(s))
+		s.tellTaken(&m.context)
+		s.startWill(&m.context)
+		m.parkAll(s, s.subscriber != nil && s.awaitsWriter())
 		m.counts.TakenOver++
 	} else {
 		m.counts.Resumed++
@@ -172,8 +169,8 @@ func (m *Machine) resume(s *session, x *entry.AttachOwned) {
 
 // connect makes the node of the current batch that of an existing session.
 func (m *Machine) connect(s *session, x *entry.Attach) {
-	m.endWait(s)
-	m.endOverstays(s)
+	s.endWait(&m.context)
+	s.endOverstays(&m.context)
 	m.agree(s, x)
 	s.Epoch++
 	s.setNode(m.batch.Node)
@@ -222,55 +219,55 @@ func (m *Machine) reclaimOne(h *channel, tag uint64, keep bool, failed blame) (r
 		}
 		m.watchForLoop(q, &r.Ref, true)
 	}
-	if q != nil && (hasFailed || m.countsAbandoned(h.session)) && q.failedTooOften(&r.Ref) {
+	if q != nil && (hasFailed || h.session.countsAbandoned()) && q.failedTooOften(&r.Ref) {
 		h.session.Released++
 		if !m.maySettle(q.vhost) {
-			m.mark(h, tag, r.Flags|flagGathered, ^uint32(0))
+			h.mark(&m.context, tag, r.Flags|flagGathered, ^uint32(0))
 			return true
 		}
-		m.mark(h, tag, 0, flagOwed)
-		m.takeFlight(h, tag)
-		m.deadLetter(q, &r.Ref, reasonDeliveryLimit)
+		h.mark(&m.context, tag, 0, flagOwed)
+		h.takeFlight(&m.context, tag)
+		m.deadLetter(q, &r.Ref, annotation.DeliveryLimit)
 		return false
 	}
 	if !keep {
 		r.Flags |= flagOwed | flagRedelivered
-		m.owe(h, &r)
+		h.owe(&m.context, &r)
 	}
-	m.mark(h, tag, r.Flags, ^uint32(0))
+	h.mark(&m.context, tag, r.Flags, ^uint32(0))
 	return false
 }
 
 // owe adds a delivery to the counts of those that must be sent again.
-func (m *Machine) owe(h *channel, r *ledger.Record) {
-	m.touch(h)
+func (h *channel) owe(cx *context, r *ledger.Record) {
+	cx.touch(h)
 	if r.Consumer == 0 {
 		h.OwedGets++
 		return
 	}
 	h.Owed++
-	if c := m.holder(h, r); c != nil {
+	if c := h.holder(r); c != nil {
 		c.Owed++
-		m.touch(c)
+		cx.touch(c)
 	}
 }
 
 // owedOne decrements the counts of owed deliveries, after one was resent or settled.
-func (m *Machine) owedOne(h *channel, r *ledger.Record) {
-	m.touch(h)
+func (h *channel) owedOne(cx *context, r *ledger.Record) {
+	cx.touch(h)
 	if r.Consumer == 0 {
 		h.OwedGets--
 		return
 	}
 	h.Owed--
-	if c := m.holder(h, r); c != nil {
+	if c := h.holder(r); c != nil {
 		c.Owed--
-		m.touch(c)
+		cx.touch(c)
 	}
 }
 
 // holder returns the consumer that received a delivery, or nil if it is no longer on the channel.
-func (m *Machine) holder(h *channel, r *ledger.Record) *consumer {
+func (h *channel) holder(r *ledger.Record) *consumer {
 	if c := h.session.vhost.consumerByNumber(r.Consumer); c != nil && c.channel == h {
 		return c
 	}
@@ -278,12 +275,12 @@ func (m *Machine) holder(h *channel, r *ledger.Record) *consumer {
 }
 
 // settleAgain ends a delivery of an earlier attachment, or one that was sent again.
-func (m *Machine) settleAgain(h *channel, r *ledger.Record, tag uint64) {
+func (h *channel) settleAgain(cx *context, r *ledger.Record, tag uint64) {
 	if r.Flags&flagOwed != 0 {
-		m.owedOne(h, r)
+		h.owedOne(cx, r)
 	}
 	for range h.timesResent(tag) {
-		m.unwritten(h, r)
+		h.unwritten(cx, r)
 	}
 	r.Flags &^= flagOwed | flagAgain
 }
@@ -301,19 +298,19 @@ func (h *channel) timesResent(tag uint64) int {
 
 // unwritten stops counting a resent delivery against its consumer's limit of deliveries not yet
 // written to the socket.
-func (m *Machine) unwritten(h *channel, r *ledger.Record) {
-	if c := m.holder(h, r); c != nil && c.Unwritten > 0 {
+func (h *channel) unwritten(cx *context, r *ledger.Record) {
+	if c := h.holder(r); c != nil && c.Unwritten > 0 {
 		c.Unwritten--
 		c.UnwrittenBytes -= uint64(r.Size)
-		m.touch(c)
+		cx.touch(c)
 	}
 }
 
 // writtenAgain stops counting the redeliveries that reached the socket, up to delivery tag, against
 // their consumers' limits of unwritten deliveries. It returns the highest tag of a first delivery
 // that was written by then.
-func (m *Machine) writtenAgain(h *channel, tag uint64) uint64 {
-	m.steps += len(h.Resent) * 2 * stepsVisit
+func (h *channel) writtenAgain(cx *context, tag uint64) uint64 {
+	cx.steps += len(h.Resent) * 2 * stepsVisit
 	h.resentTimes = nil
 	n, last := 0, tag
 	for i := range h.Resent {
@@ -328,14 +325,14 @@ func (m *Machine) writtenAgain(h *channel, tag uint64) uint64 {
 	}
 	for _, x := range h.Resent[:n] {
 		if r := h.flight.Get(x.Tag); r != nil {
-			m.unwritten(h, r)
-			if c := m.holder(h, r); c != nil {
-				m.regain(c)
+			h.unwritten(cx, r)
+			if c := h.holder(r); c != nil {
+				c.regain(cx)
 			}
 		}
 	}
 	h.Resent = slices.Delete(h.Resent, 0, n)
-	m.touch(h)
+	cx.touch(h)
 	return last
 }
 
@@ -343,7 +340,7 @@ func (m *Machine) writtenAgain(h *channel, tag uint64) uint64 {
 // and the deliveries that no consumer has taken over are requeued.
 func (m *Machine) giveUp(s *session) {
 	if s.awaitsConsumers() {
-		m.restartExpiry(s)
+		s.restartExpiry(&m.context)
 		return
 	}
 	s.Adopt = 0
@@ -379,7 +376,7 @@ func (m *Machine) giveUpChannel(h *channel) (done bool) {
 	m.removeConsumers(claims, slices.All(claims))
 	if done {
 		m.requeueWhere(h, lost, func(r *ledger.Record) bool {
-			return h.Parked || (r.Flags&flagOwed != 0 && m.holder(h, r) == nil)
+			return h.Parked || (r.Flags&flagOwed != 0 && h.holder(r) == nil)
 		})
 	}
 	m.deleteLeft(claims, lost)

@@ -57,7 +57,7 @@ func (m *Machine) applySessionStatus(x *entry.SessionStatus) {
 		return
 	}
 	m.steps += (len(s.channels) + int(min(s.flying, statusTagsMax+s.noAck))) * stepsVisit
-	if e := m.emit(s, EffectStatus, x.Channel); e != nil {
+	if e := s.emit(&m.context, EffectStatus, x.Channel); e != nil {
 		e.Command = entry.KindSessionStatus
 		e.Status = s.status()
 	}

@@ -14,8 +14,8 @@ const (
 )
 
 // tellTaken tells a connection that it has lost its session to another one.
-func (m *Machine) tellTaken(s *session) {
-	if e := m.emit(s, EffectDetached, 0); e != nil {
+func (s *session) tellTaken(cx *context) {
+	if e := s.emit(cx, EffectDetached, 0); e != nil {
 		e.Command = entry.KindAttach
 		e.Text = takenText
 	}
@@ -70,11 +70,11 @@ func (m *Machine) applyAnswered(x *entry.Answered) {
 }
 
 // locked reports whether a session refuses attaches because two connections compete for it.
-func (m *Machine) locked(s *session) bool {
+func (s *session) locked() bool {
 	if s.attached() {
-		return m.header.Stamp < s.Contended
+		return s.vhost.header.Stamp < s.Contended
 	}
-	return m.header.Stamp < s.lockedOutUntil()
+	return s.vhost.header.Stamp < s.lockedOutUntil()
 }
 
 // lockedOutUntil returns the time until which a session refuses attaches even without a connection. Only
@@ -108,7 +108,7 @@ func (m *Machine) contend(s *session) {
 	if !s.attached() || m.has(feature.ContendedSessionStays) {
 		return
 	}
-	if e := m.emit(s, EffectDetached, 0); e != nil {
+	if e := s.emit(&m.context, EffectDetached, 0); e != nil {
 		e.Command = entry.KindAnswered
 		e.Text = contendedText
 	}

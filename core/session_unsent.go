@@ -13,27 +13,27 @@ import (
 // still be writing. If a session ends without its node's word, the deliveries that were not reported repeat.
 
 // awaitsWriter reports whether an ending channel keeps the no-ack deliveries of a session that is still connected.
-func (m *Machine) awaitsWriter(s *session) bool {
-	return s.noAck > 0 && m.has(feature.UnsentDeliveriesReturn)
+func (s *session) awaitsWriter() bool {
+	return s.noAck > 0 && s.vhost.has(feature.UnsentDeliveriesReturn)
 }
 
 // mayRepeatNoAck reports whether a no-ack delivery returns to its queue although it may have been sent. MQTT's QoS 0
 // forbids a repeat. A sidecar writes all deliveries before it answers its application's close.
-func (m *Machine) mayRepeatNoAck(s *session) bool {
-	return s.subscriber == nil && !(s.exact() && s.transcript.Clean) && m.has(feature.UnsentDeliveriesReturn)
+func (s *session) mayRepeatNoAck() bool {
+	return s.subscriber == nil && !(s.exact() && s.transcript.Clean) && s.vhost.has(feature.UnsentDeliveriesReturn)
 }
 
 // dropReceived ends the deliveries that an exact session's ended channel has kept. Its application has them, because it
 // uses the number again.
 func (m *Machine) dropReceived(h *channel) {
-	for tag := h.flight.Next(1); tag != 0 && h.session.exact() && m.awaitsWriter(h.session); tag = h.flight.Next(tag + 1) {
+	for tag := h.flight.Next(1); tag != 0 && h.session.exact() && h.session.awaitsWriter(); tag = h.flight.Next(tag + 1) {
 		m.drop(h, tag)
 	}
 }
 
 // endedChannel returns a command's channel if that has ended, and may have kept no-ack deliveries.
 func (m *Machine) endedChannel(r *entry.Ref) *channel {
-	if s := m.sessionOf(r); s != nil && m.awaitsWriter(s) {
+	if s := m.sessionOf(r); s != nil && s.awaitsWriter() {
 		if h := s.channel(r.Channel); h != nil && h.Dead && h.flight.Len() > 0 && (!h.Parked || s.Failed) {
 			return h
 		}
@@ -42,15 +42,15 @@ func (m *Machine) endedChannel(r *entry.Ref) *channel {
 }
 
 // awaitsOvertaken reports whether a channel has the no-ack deliveries of a subscriber's connection that was taken over.
-func (m *Machine) awaitsOvertaken(h *channel) bool {
+func (h *channel) awaitsOvertaken() bool {
 	resumed := func(c *consumer) bool { return !c.Claim }
-	return h.session.subscriber != nil && h.Number == entry.ChannelBestEffort && m.awaitsWriter(h.session) &&
+	return h.session.subscriber != nil && h.Number == entry.ChannelBestEffort && h.session.awaitsWriter() &&
 		len(h.consumers) > 0 && !slices.ContainsFunc(h.consumers, resumed)
 }
 
 // abandonReport takes a channel's deliveries for written if it awaits an overtaken connection, because QoS 0 forbids a repeat.
 func (m *Machine) abandonReport(h *channel) {
-	if m.awaitsOvertaken(h) {
+	if h.awaitsOvertaken() {
 		m.noteWritten(h, h.LastTag)
 	}
 }
@@ -58,7 +58,7 @@ func (m *Machine) abandonReport(h *channel) {
 // overtakenChannel returns the channel of a command from an earlier connection, if that awaits the command.
 func (m *Machine) overtakenChannel(r *entry.Ref) *channel {
 	if s := m.session[r.Session]; s != nil && r.Epoch < s.Epoch && !s.vhost.suspended() {
-		if h := s.channel(r.Channel); h != nil && m.awaitsOvertaken(h) {
+		if h := s.channel(r.Channel); h != nil && h.awaitsOvertaken() {
 			m.payer = s.vhost
 			return h
 		}
@@ -95,7 +95,7 @@ func (m *Machine) applyUnsent(x *entry.Unsent) {
 
 // returnBestEffort returns a subscriber session's no-ack deliveries, because its node has reported all that it wrote.
 func (m *Machine) returnBestEffort(s *session) {
-	if s.subscriber != nil && m.awaitsWriter(s) {
+	if s.subscriber != nil && s.awaitsWriter() {
 		m.returnNoAck(s)
 	}
 }

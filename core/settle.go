@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/annotation"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -16,7 +17,7 @@ func (m *Machine) applySettle(x *entry.Settle) {
 	}
 	if h.Tx {
 		if x.Outcome != entry.Accepted && h.session.redoes() {
-			m.noteUndelivered(h.session)
+			h.session.noteUndelivered(&m.context)
 		}
 		m.settleLater(h, &what, x.Outcome)
 		return
@@ -45,9 +46,9 @@ func (m *Machine) meant(x *entry.Settle) (*channel, settlement) {
 		m.refuseSettle(h, x.Outcome, fmt.Sprintf("unknown delivery tag %d", max(x.First, x.Last)))
 		return nil, what
 	case h.Lapsed != 0 && what.First <= h.Lapsed:
-		m.settledLate(h, &what)
+		h.settledLate(&m.context, &what)
 		if len(h.Void) > 0 {
-			m.settleVoid(h, &what)
+			h.settleVoid(&m.context, &what)
 		}
 	}
 	return h, what
@@ -138,7 +139,7 @@ func (x *settlement) covers(h *channel, tag uint64, gathered uint32) bool {
 }
 
 func (m *Machine) refuseSettle(h *channel, said entry.Outcome, text string) {
-	list := m.effectsOf(h.session)
+	list := h.session.effectsOf(&m.context)
 	at := len(*list)
 	m.refuse(h, entry.KindSettle, CodePreconditionFailed, text)
 	if at < len(*list) && (*list)[at].Kind == EffectRefused { // other nodes than the client's may have no effect
@@ -155,7 +156,7 @@ func (h *channel) unsettled(tag uint64) bool {
 
 func (m *Machine) settleTag(h *channel, tag uint64, outcome entry.Outcome, gathered uint32) {
 	if gathered != 0 {
-		m.mark(h, tag, 0, gathered)
+		h.mark(&m.context, tag, 0, gathered)
 	}
 	switch {
 	case requeues(outcome):
@@ -170,7 +171,7 @@ func (m *Machine) settleTag(h *channel, tag uint64, outcome entry.Outcome, gathe
 // discard ends a delivery that was rejected without requeue, and dead-letters its message. text is
 // for the message history.
 func (m *Machine) discard(h *channel, tag uint64, outcome entry.Outcome, text string) {
-	r, q := m.takeFlight(h, tag)
+	r, q := h.takeFlight(&m.context, tag)
 	if m.observer != nil {
 		m.observer.flight(IncidentRejected, h, r, text)
 	}
@@ -182,12 +183,12 @@ func (m *Machine) discard(h *channel, tag uint64, outcome entry.Outcome, text st
 	if outcome == entry.Rejected && q.counts() && m.has(feature.AcquiredCounts) {
 		countFailure(&r.Ref)
 	}
-	m.deadLetter(q, &r.Ref, reasonRejected)
+	m.deadLetter(q, &r.Ref, annotation.Rejected)
 }
 
 // drop ends an acknowledged or written no-ack delivery, and releases its message.
 func (m *Machine) drop(h *channel, tag uint64) {
-	r, q := m.takeFlight(h, tag)
+	r, q := h.takeFlight(&m.context, tag)
 	if m.observer != nil {
 		m.observer.acknowledged(h, r, m.multiple)
 	}
@@ -208,11 +209,11 @@ func (m *Machine) giveBack(h *channel, tag uint64, outcome entry.Outcome) {
 		m.discard(h, tag, entry.Declined, "not given to another client, because it was sent at QoS 2")
 		return
 	}
-	if h.session.noAck > 0 && h.flight.Get(tag).Flags&flagNoAck != 0 && m.mayRepeatNoAck(h.session) {
+	if h.session.noAck > 0 && h.flight.Get(tag).Flags&flagNoAck != 0 && h.session.mayRepeatNoAck() {
 		m.undoDelivery(h, tag, flagRedelivered)
 		return
 	}
-	r, q := m.takeFlight(h, tag)
+	r, q := h.takeFlight(&m.context, tag)
 	if m.observer != nil {
 		m.observer.returned(h, q, r, m.cause)
 	}
@@ -226,7 +227,7 @@ func (m *Machine) giveBack(h *channel, tag uint64, outcome entry.Outcome) {
 		countFailure(&r.Ref)
 	}
 	if q.failedTooOften(&r.Ref) {
-		m.deadLetter(q, &r.Ref, reasonDeliveryLimit)
+		m.deadLetter(q, &r.Ref, annotation.DeliveryLimit)
 		return
 	}
 	if !failed {
@@ -245,7 +246,7 @@ func (m *Machine) giveBack(h *channel, tag uint64, outcome entry.Outcome) {
 	if q.requeuesAtBack(&r.Ref, outcome) {
 		r.Ref = m.renumber(q, &r.Ref)
 	}
-	m.enqueue(q, r.Ref)
+	q.enqueue(&m.context, r.Ref)
 }
 
 // countFailure increments a message's count of failed deliveries, which saturates.
@@ -289,7 +290,7 @@ func (m *Machine) applyRecover(x *entry.Recover) {
 	}
 	m.reply(h, entry.KindRecover, x.NoWait)
 	if !x.Requeue {
-		m.askAgain(h)
+		h.askAgain(&m.context)
 		return
 	}
 	m.settleInSlices(h, &settlement{settled: settled{Outcome: uint8(entry.Released), Last: h.LastTag}}, 0, nil)
@@ -310,7 +311,7 @@ func (m *Machine) applyWritten(x *entry.Written) {
 
 func (m *Machine) noteWritten(h *channel, last uint64) {
 	if len(h.Resent) > 0 {
-		last = m.writtenAgain(h, last)
+		last = h.writtenAgain(&m.context, last)
 	}
 	if last <= h.Written {
 		return
@@ -325,9 +326,31 @@ func (m *Machine) noteWritten(h *channel, last uint64) {
 		if r.Flags&flagNoAck != 0 && !h.session.leased() {
 			m.drop(h, tag)
 		} else if c := v.consumerByNumber(r.Consumer); c != nil && c.windowed() {
-			m.renew(c, r)
+			c.renew(&m.context, r)
 		}
 	}
 	h.Written = last
 	m.touch(h)
+}
+
+func (m *Machine) applyModify(x *entry.Modify) {
+	if h, what := m.meant(&x.Settle); h != nil {
+		if h.session.mustRequeue(x.Outcome) {
+			what.Outcome = uint8(entry.Released)
+		}
+		m.settleInSlices(h, &what, x.Until, x.Remarks)
+	}
+}
+
+// settleRemarked settles a range of deliveries, and adds the consumer's annotations b to their
+// messages. Requeued messages are delayed until the given time.
+func (m *Machine) settleRemarked(h *channel, x *settlement, until int64, b []byte, gathered uint32) {
+	for tag := h.flight.Next(x.First); len(b) > 0 && tag != 0 && tag <= x.Last; tag = h.flight.Next(tag + 1) {
+		if x.covers(h, tag, gathered) {
+			m.remark(h, tag, b)
+		}
+	}
+	m.notBefore = until
+	m.settleRange(h, x, gathered)
+	m.notBefore = 0
 }

@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/understudy-mq/understudy/core/internal/annotation"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -16,18 +18,18 @@ import (
 // releases counts how often a queue has taken a message back without a failure.
 type releases struct{ Queue, Count uint32 }
 
-func (t *remarksRow) codeReleases(c *rowCoder) {
+func (t *remarksRow) codeReleases(c *codec.Coder) {
 	n := uint64(len(t.Releases))
-	if !c.tail(n > 0 && t.Releases[0] != releases{}) {
+	if !c.Tail(n > 0 && t.Releases[0] != releases{}) {
 		return
 	}
-	c.count(&n)
-	if !c.encoding {
+	c.Count(&n)
+	if !c.Encoding {
 		t.Releases = make([]releases, n)
 	}
 	for i := range t.Releases {
-		c.u32(&t.Releases[i].Queue)
-		c.u32(&t.Releases[i].Count)
+		c.U32(&t.Releases[i].Queue)
+		c.U32(&t.Releases[i].Count)
 	}
 }
 
@@ -53,8 +55,8 @@ func (m *Machine) countRelease(q *queue, r *ready.Ref) {
 
 // acquired returns how often a queue has taken a message back, with or without a failure. It
 // returns 0 if the queue does not count that.
-func (m *View) acquired(q *queue, r *ready.Ref) uint32 {
-	if !q.counts() || !m.has(feature.AcquiredCounts) {
+func (q *queue) acquired(r *ready.Ref) uint32 {
+	if !q.counts() || !q.vhost.has(feature.AcquiredCounts) {
 		return 0
 	}
 	n := r.Flags >> countShift
@@ -68,11 +70,11 @@ func (m *View) acquired(q *queue, r *ready.Ref) uint32 {
 
 // failuresAtDeath returns the failed deliveries that a dead letter takes along from queue q, which
 // may be nil, and from the queues before it.
-func (m *Machine) failuresAtDeath(q *queue, x *delayedRow, old *annotationData) (n uint32) {
+func (q *queue) failuresAtDeath(cx *context, x *delayedRow, old *annotation.Data) (n uint32) {
 	if old != nil {
 		n = old.EarlierFailures
 	}
-	if q != nil && q.counts() && m.has(feature.AcquiredCounts) {
+	if q != nil && q.counts() && cx.has(feature.AcquiredCounts) {
 		n = addCounts(n, x.Flags>>countShift)
 	}
 	return n

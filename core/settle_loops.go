@@ -81,7 +81,7 @@ func (m *Machine) watchForLoop(q *queue, r *ready.Ref, failed bool) {
 		return // the limit ends this loop
 	}
 	l, now := q.loop(), m.header.Stamp
-	requeues := max(l.follow(r.Number, now), m.acquired(q, r))
+	requeues := max(l.follow(r.Number, now), q.acquired(r))
 	if requeues < loopRequeues {
 		return
 	}
@@ -114,7 +114,7 @@ func (m *View) Loops() (list []Loop) {
 	for _, l := range m.looping {
 		if q := l.queue; !q.gone && !q.vhost.hidden() {
 			list = append(list, Loop{
-				Vhost: q.vhost.Name, Queue: q.Name, Quorum: q.set.quorum, Limited: q.deliveryLimit() != none,
+				Vhost: q.vhost.Name, Queue: q.Name, Quorum: q.set.Quorum, Limited: q.deliveryLimit() != none,
 				Requeues: l.requeues, Until: l.until, Number: l.number,
 			})
 		}

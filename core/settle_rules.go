@@ -47,16 +47,16 @@ func requeues(outcome entry.Outcome) bool {
 
 // deliveryLimit returns the queue's delivery limit, or none.
 func (q *queue) deliveryLimit() int64 {
-	if rules := &q.vhost.header.Rules; q.set.defaultLimit && rules.HasLimit {
+	if rules := &q.vhost.header.Rules; q.set.DefaultLimit && rules.HasLimit {
 		return max(rules.Limit, none)
 	}
-	return q.set.deliveryLimit
+	return q.set.DeliveryLimit
 }
 
 // countsAsFailure reports whether a requeue with an outcome is a failed delivery in this queue.
 func (q *queue) countsAsFailure(outcome entry.Outcome) bool {
 	if outcome == entry.Released|byConsumer {
-		return q.set.quorum && q.vhost.header.Rules.NackCounts
+		return q.set.Quorum && q.vhost.header.Rules.NackCounts
 	}
 	return outcome&^byConsumer == entry.Modified
 }
@@ -65,7 +65,7 @@ func (q *queue) countsAsFailure(outcome entry.Outcome) bool {
 // message keeps its place, because only the head of a queue expires. So does a message of a group.
 func (q *queue) requeuesAtBack(r *ready.Ref, outcome entry.Outcome) bool {
 	header := q.vhost.header
-	if outcome&byConsumer == 0 || !header.Rules.RequeueToBack || !q.set.quorum || q.deliveryLimit() != none || q.grouped() {
+	if outcome&byConsumer == 0 || !header.Rules.RequeueToBack || !q.set.Quorum || q.deliveryLimit() != none || q.grouped() {
 		return false
 	}
 	at := q.expiresAt(r)
@@ -81,13 +81,13 @@ func (m *Machine) renumber(q *queue, old *ready.Ref) ready.Ref {
 	r := ready.Ref{Number: v.Messages, Loc: old.Loc, Size: old.Size}
 	h, parts := q.historyOf(old), slices.Clone(v.partsOf(old))
 	m.steps += stepsLetter
-	m.live.add(r.Loc, r.Size)
-	m.live.addParts(parts)
+	m.live.Add(r.Loc, r.Size)
+	m.live.AddParts(parts)
 	m.restore(q, &r, &h, parts)
 	if old.Flags&flagNoted != 0 {
 		note := ready.Note{Number: r.Number, Expires: h.Expires, Body: q.bodyOf(old)}
 		note.Group = q.groupOf(old.Number)
-		m.addNote(q, &r, note)
+		q.addNote(&m.context, &r, note)
 		m.passKeyOn(q, old.Number, r.Number)
 	}
 	m.dispose(v, q, old)

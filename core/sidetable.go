@@ -1,6 +1,8 @@
 package core
 
 import (
+	"github.com/understudy-mq/understudy/core/internal/annotation"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
@@ -19,7 +21,7 @@ import (
 type sideData struct {
 	of          uint64         // the original message, whose side rows this one inherits; 0 for none
 	parts       []message.Part // the parts of a large body
-	annotations *annotationData
+	annotations *annotation.Data
 	queue       uint32   // the queue of the message, or of its original; 0 for none
 	remarked    bool     // create an empty row for consumer annotations
 	tracing     *tracing // starts tracing the message
@@ -41,7 +43,7 @@ type sideTable interface {
 	// each visits the rows that are objects.
 	each(v *vhost, visit func(object))
 	// load takes a row that a checkpoint reported; false if it is another table's.
-	load(m *Machine, t table, c *rowCoder) bool
+	load(m *Machine, t codec.Table, c *codec.Coder) bool
 }
 
 // flagged pairs a table of optional per-message rows with the flag that marks the messages that
@@ -105,7 +107,7 @@ func (m *Machine) dropSideData(v *vhost, r *ready.Ref) {
 // eachReference visits every reference to a message of the vhost.
 func (v *vhost) eachReference(visit func(ready.Ref)) {
 	for q := range v.queues.all() {
-		q.ready.each(visit)
+		q.ready.Each(visit)
 	}
 	for _, x := range v.pendingPurges {
 		x.list.Each(visit)
@@ -125,10 +127,10 @@ type sideRow struct {
 	Refs   uint32 // queues and deliveries that refer to the message
 }
 
-func (t *sideRow) codeSide(c *rowCoder) {
-	c.u32(&t.Vhost)
-	c.u64(&t.Number)
-	c.u32(&t.Refs)
+func (t *sideRow) codeSide(c *codec.Coder) {
+	c.U32(&t.Vhost)
+	c.U64(&t.Number)
+	c.U32(&t.Refs)
 }
 
 // sideObject is an optional per-message row. side returns its common fields and its index in

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
 )
@@ -20,12 +21,12 @@ type content struct {
 func (t *content) side() (*sideRow, *int) { return &t.sideRow, &t.at }
 
 func (t *content) key(dst []byte) []byte {
-	return keyOf(dst, tableContent, uint64(t.Vhost), t.Number)
+	return codec.Key(dst, tableContent, uint64(t.Vhost), t.Number)
 }
 
-func (t *contentRow) code(c *rowCoder) {
+func (t *contentRow) code(c *codec.Coder) {
 	t.codeSide(c)
-	c.parts(&t.Parts)
+	c.Parts(&t.Parts)
 }
 
 // contentTable is the optional per-message table that locates the parts of large bodies.
@@ -37,7 +38,7 @@ func (contentTable) lay(m *Machine, v *vhost, number uint64, refs uint32, x side
 	parts := x.parts
 	if from := v.contents.of[x.of]; from != nil {
 		parts = from.Parts
-		m.live.addParts(parts)
+		m.live.AddParts(parts)
 	}
 	if len(parts) == 0 {
 		return false
@@ -52,13 +53,13 @@ func (contentTable) find(v *vhost, number uint64) sideObject { return v.contents
 // drop implements sideTable.
 func (contentTable) drop(m *Machine, v *vhost, number uint64) {
 	if t, last := v.contents.drop(m, number); last {
-		m.live.removeParts(t.Parts)
+		m.live.RemoveParts(t.Parts)
 	}
 }
 
 func (contentTable) each(v *vhost, visit func(object)) { visitAll(v.contents.list, visit) }
 
-func (contentTable) load(m *Machine, t table, c *rowCoder) bool {
+func (contentTable) load(m *Machine, t codec.Table, c *codec.Coder) bool {
 	if t != tableContent {
 		return false
 	}
@@ -115,7 +116,7 @@ func (v *vhost) partBytes(number uint64) (n uint64) {
 // dropContent ends one reference to a message.
 func (m *Machine) dropContent(v *vhost, r *ready.Ref) {
 	m.steps += stepsVisit
-	m.live.remove(r.Loc, r.Size)
+	m.live.Remove(r.Loc, r.Size)
 	if r.Flags&(flagInPieces|flagSideData) != 0 {
 		m.dropSideData(v, r)
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
@@ -22,7 +23,7 @@ func Witnessed(make func(group uint64) *Machine) func(group uint64) *Machine {
 }
 
 // tableWitness is the number of the table that only this test adds. No real table has it.
-const tableWitness table = 255
+const tableWitness codec.Table = 255
 
 type witnessRow struct {
 	sideRow
@@ -36,10 +37,12 @@ type witness struct {
 }
 
 func (t *witness) side() (*sideRow, *int) { return &t.sideRow, &t.at }
-func (t *witness) key(dst []byte) []byte  { return keyOf(dst, tableWitness, uint64(t.Vhost), t.Number) }
-func (t *witnessRow) code(c *rowCoder) {
+func (t *witness) key(dst []byte) []byte {
+	return codec.Key(dst, tableWitness, uint64(t.Vhost), t.Number)
+}
+func (t *witnessRow) code(c *codec.Coder) {
 	t.codeSide(c)
-	c.u64(&t.Origin)
+	c.U64(&t.Origin)
 }
 
 // witnesses is a test-only table that records, by vhost, the published message from which each
@@ -68,7 +71,7 @@ func (w witnesses) drop(m *Machine, v *vhost, number uint64) { w.rows(v).drop(m,
 
 func (w witnesses) each(v *vhost, visit func(object)) { visitAll(w.rows(v).list, visit) }
 
-func (w witnesses) load(m *Machine, t table, c *rowCoder) bool {
+func (w witnesses) load(m *Machine, t codec.Table, c *codec.Coder) bool {
 	if t != tableWitness {
 		return false
 	}
@@ -125,7 +128,7 @@ func TestADerivedMessageInheritsSideRows(t *testing.T) {
 	if x := v.contents.of[1000+big.Number]; x.Refs != 2 || !slices.Equal(x.Parts, big.Parts) {
 		t.Errorf("the content is %+v, want that of %+v", x.contentRow, big.contentRow)
 	}
-	if x := v.annotationsOf(1000 + annotated.Number); x.Refs != 2 || !x.equal(annotated.annotationData) {
-		t.Errorf("the annotations are %+v, want those of %+v", x.annotationData, annotated.annotationData)
+	if x := v.annotationsOf(1000 + annotated.Number); x.Refs != 2 || !x.Equal(annotated.Data) {
+		t.Errorf("the annotations are %+v, want those of %+v", x.Data, annotated.Data)
 	}
 }

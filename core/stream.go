@@ -1,20 +1,17 @@
 package core
 
 import (
+	"encoding/binary"
 	"fmt"
 
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/internal/settings"
 )
 
 // A stream is a queue that keeps its messages after they are read. The state machine only counts
 // them and divides them into segments, so they take no memory here. core/store writes them to files
 // on each node (see Kept).
-
-// The default and the maximum size of a stream's segment, in bytes.
-const (
-	segmentBytes    = 500_000_000
-	segmentBytesMax = 3_000_000_000
-)
 
 // segmentParts is the minimum number of segments into which a stream's age or size limit is
 // divided, because retention deletes only entire segments.
@@ -34,11 +31,11 @@ type segment struct {
 	Since, Until int64  // stamps of its first and last message, 0 where it has none
 }
 
-func (x *segment) code(c *rowCoder) {
-	c.u64(&x.First)
-	c.u64(&x.Bytes)
-	c.i64(&x.Since)
-	c.i64(&x.Until)
+func (x *segment) code(c *codec.Coder) {
+	c.U64(&x.First)
+	c.U64(&x.Bytes)
+	c.I64(&x.Since)
+	c.I64(&x.Until)
 }
 
 // segmentRow is a closed segment of a stream.
@@ -54,13 +51,13 @@ type closedSegment struct {
 }
 
 func (x *closedSegment) key(dst []byte) []byte {
-	return keyOf(dst, tableSegment, uint64(x.Vhost), uint64(x.Queue), x.First)
+	return codec.Key(dst, tableSegment, uint64(x.Vhost), uint64(x.Queue), x.First)
 }
 
-func (x *segmentRow) code(c *rowCoder) {
-	c.u32(&x.Vhost)
-	c.u32(&x.Queue)
-	c.u64(&x.Next)
+func (x *segmentRow) code(c *codec.Coder) {
+	c.U32(&x.Vhost)
+	c.U32(&x.Queue)
+	c.U64(&x.Next)
 	x.segment.code(c)
 }
 
@@ -88,29 +85,29 @@ type streamState struct {
 }
 
 func (s *streamState) key(dst []byte) []byte {
-	return keyOf(dst, tableStream, uint64(s.Vhost), uint64(s.Queue))
+	return codec.Key(dst, tableStream, uint64(s.Vhost), uint64(s.Queue))
 }
 
-func (s *streamRow) code(c *rowCoder) {
-	c.u32(&s.Vhost)
-	c.u32(&s.Queue)
-	c.u64(&s.Next)
-	c.u64(&s.Block)
+func (s *streamRow) code(c *codec.Coder) {
+	c.U32(&s.Vhost)
+	c.U32(&s.Queue)
+	c.U64(&s.Next)
+	c.U64(&s.Block)
 	s.segment.code(c)
-	if c.tail(s.Continued != "") {
-		c.str(&s.Continued)
+	if c.Tail(s.Continued != "") {
+		c.Text(&s.Continued)
 	}
 }
 
 // openStream creates the stream state of a queue.
 func (q *queue) openStream() {
 	s := &streamState{streamRow: streamRow{Vhost: q.Vhost, Queue: q.ID}, queue: q}
-	s.timer = timer{table: tableStream, vhost: q.Vhost, id: uint64(q.ID), owner: s}
+	s.timer = timer{Table: tableStream, Vhost: q.Vhost, ID: uint64(q.ID), Owner: s}
 	q.stream = s
 }
 
 // streamOf returns the stream that a row belongs to.
-func (m *Machine) streamOf(c *rowCoder, vhost, queue uint32) *streamState {
+func (m *Machine) streamOf(c *codec.Coder, vhost, queue uint32) *streamState {
 	v := m.vhostOf(c, vhost)
 	if v == nil {
 		return nil
@@ -118,11 +115,11 @@ func (m *Machine) streamOf(c *rowCoder, vhost, queue uint32) *streamState {
 	if q := v.queue[queue]; q != nil && q.stream != nil {
 		return q.stream
 	}
-	c.fail("the row's stream is missing")
+	c.Fail("the row's stream is missing")
 	return nil
 }
 
-func (m *Machine) loadStream(c *rowCoder) {
+func (m *Machine) loadStream(c *codec.Coder) {
 	var row streamRow
 	row.code(c)
 	if s := m.streamOf(c, row.Vhost, row.Queue); s != nil {
@@ -133,7 +130,7 @@ func (m *Machine) loadStream(c *rowCoder) {
 	}
 }
 
-func (m *Machine) loadSegment(c *rowCoder) {
+func (m *Machine) loadSegment(c *codec.Coder) {
 	x := &closedSegment{meta: meta{stored: true}}
 	x.code(c)
 	if s := m.streamOf(c, x.Vhost, x.Queue); s != nil {
@@ -167,7 +164,7 @@ func (q *queue) messages() int {
 	if q.stream != nil {
 		return int(q.stream.count)
 	}
-	return q.ready.len()
+	return q.ready.Len()
 }
 
 // Kept is a change to a stream, which the store must apply to the stream's files.
@@ -249,10 +246,10 @@ func (m *Machine) forgetKept() {
 func (m *Machine) keep(q *queue, r *ready.Ref) {
 	s, stamp := q.stream, max(m.header.Stamp, 1)
 	x := Kept{Stream: s.number(), Offset: s.Next, Stamp: stamp, Begins: s.full(stamp), Content: m.contentOf(q.vhost, r)}
-	x.Extra = m.extraOf(q, r)
+	x.Extra = q.extraOf(r)
 	m.kept = append(m.kept, x)
 	if x.Begins {
-		m.closeSegment(s)
+		s.closeSegment(&m.context)
 	}
 	size := q.vhost.sizeOf(r)
 	s.Bytes += size
@@ -278,41 +275,41 @@ func (m *Machine) countKept(s *streamState, stamp int64) {
 	m.touch(s)
 }
 
-// jumpStream advances a stream's next offset at a promotion, past any that the former primary may
+// jump advances a stream's next offset at a promotion, past any that the former primary may
 // have assigned. Existing messages keep their offsets.
-func (m *Machine) jumpStream(s *streamState) {
+func (s *streamState) jump(cx *context) {
 	if s.Next > s.First {
-		m.closeSegment(s)
+		s.closeSegment(cx)
 	}
 	s.Next += gapWide
 	s.First = s.Next
-	m.touch(s)
+	cx.touch(s)
 }
 
 // full reports whether the open segment should be closed.
 func (s *streamState) full(stamp int64) bool {
 	set, age := s.queue.set, stamp-s.Since
-	big := int64(s.Bytes) >= set.segmentBytes || (set.streamBytes != none && int64(s.Bytes) >= set.streamBytes/segmentParts)
-	old := set.maxAge != none && age >= set.maxAge/segmentParts
+	big := int64(s.Bytes) >= set.SegmentBytes || (set.StreamBytes != none && int64(s.Bytes) >= set.StreamBytes/segmentParts)
+	old := set.MaxAge != none && age >= set.MaxAge/segmentParts
 	return s.Since != 0 && (old || (big && (s.Bytes >= segmentBytesMin || age >= segmentMillisMin)))
 }
 
-func (m *Machine) closeSegment(s *streamState) {
+func (s *streamState) closeSegment(cx *context) {
 	x := &closedSegment{segmentRow: segmentRow{s.Vhost, s.Queue, s.Next, s.segment}}
 	s.closed = append(s.closed, x)
 	s.segment = segment{First: s.Next}
-	m.touch(x)
+	cx.touch(x)
 }
 
 // spent reports whether the oldest segment should be deleted, because all its messages are too old
 // or the stream is too large. The open segment is never deleted for size.
 func (s *streamState) spent(stamp int64) bool {
 	set, x := s.queue.set, s.oldest()
-	return (set.maxAge != none && x.Until != 0 && x.Until+set.maxAge <= stamp) || s.overfull()
+	return (set.MaxAge != none && x.Until != 0 && x.Until+set.MaxAge <= stamp) || s.overfull()
 }
 
 func (s *streamState) overfull() bool {
-	return s.queue.set.streamBytes != none && int64(s.bytes) > s.queue.set.streamBytes && len(s.closed) > 0
+	return s.queue.set.StreamBytes != none && int64(s.bytes) > s.queue.set.StreamBytes && len(s.closed) > 0
 }
 
 // retain deletes the segments that exceed the stream's age or size limit.
@@ -341,8 +338,8 @@ func (s *streamState) deadline() int64 {
 	switch {
 	case s.overfull():
 		return 1
-	case s.queue.set.maxAge != none && x.Until != 0:
-		return x.Until + s.queue.set.maxAge
+	case s.queue.set.MaxAge != none && x.Until != 0:
+		return x.Until + s.queue.set.MaxAge
 	}
 	return 0
 }
@@ -356,4 +353,33 @@ func (m *Machine) endStream(q *queue) {
 		m.touch(o)
 	})
 	m.kept = append(m.kept, Kept{Stream: q.stream.number(), Kind: KeptNone})
+}
+
+// beginStream sets a new stream's first offset from x-stream-initial-offset.
+func (q *queue) beginStream(cx *context) {
+	if n, ok := settings.Integer(q.Arguments, settings.ArgumentInitial); ok {
+		s := q.stream
+		s.Next = uint64(n)
+		s.Block = uint64(n)
+		s.First = uint64(n)
+	}
+	cx.touch(q.stream)
+}
+
+// StreamVhost returns the vhost of a stream (Kept.Stream), or "" if that vhost is gone.
+func (m *View) StreamVhost(stream uint64) string {
+	for _, v := range m.vhosts {
+		if uint64(v.Vhost) == stream>>32 {
+			return v.Name
+		}
+	}
+	return ""
+}
+
+// continueStream records a promotion that keeps a stream's offsets. Its messages would otherwise get new names, and a
+// shovel would deliver some of them twice.
+func (s *streamState) continueStream(cx *context) {
+	all := binary.BigEndian.AppendUint64([]byte(s.Continued), s.Next)
+	s.Continued = string(all[max(len(all)-continuedBytes, 0):])
+	cx.touch(s)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -27,21 +28,21 @@ type bookmark struct {
 	place
 }
 
-func (s *sessionRow) codeBookmarks(c *rowCoder) {
-	codeEach(c, &s.Bookmarks, func(b *bookmark) {
-		c.u32(&b.Queue)
-		c.u32(&b.Consumer)
-		c.u64(&b.Start)
-		c.u64(&b.Tag)
-		c.u64(&b.Epoch)
-		c.u64(&b.Offset)
-		c.i64(&b.NotBefore)
+func (s *sessionRow) codeBookmarks(c *codec.Coder) {
+	codec.Each(c, &s.Bookmarks, func(b *bookmark) {
+		c.U32(&b.Queue)
+		c.U32(&b.Consumer)
+		c.U64(&b.Start)
+		c.U64(&b.Tag)
+		c.U64(&b.Epoch)
+		c.U64(&b.Offset)
+		c.I64(&b.NotBefore)
 	})
 }
 
 // bookmark returns the reader's present position.
 func (c *consumer) bookmark() bookmark {
-	start, _ := tableOf(c.Arguments).Get(argumentOffset)
+	start, _ := message.TableOf(c.Arguments).Get(argumentOffset)
 	b := bookmark{
 		Queue:    c.Queue,
 		Consumer: c.Number,
@@ -57,31 +58,31 @@ func (c *consumer) bookmark() bookmark {
 
 // keepBookmark stores the position of a reader that ends. Any named session keeps that of a reader which
 // its client has not resumed yet, because the client may have used the reader's channel for other work.
-func (m *Machine) keepBookmark(c *consumer) {
+func (c *consumer) keepBookmark(cx *context) {
 	s := c.channel.session
-	if (!s.KeepOnClose && !c.Claim) || !m.has(feature.StreamBookmarks) {
+	if (!s.KeepOnClose && !c.Claim) || !cx.has(feature.StreamBookmarks) {
 		return
 	}
-	m.steps += len(s.Bookmarks) + len(c.Arguments)
+	cx.steps += len(s.Bookmarks) + len(c.Arguments)
 	if len(s.Bookmarks) >= bookmarksMax {
 		s.Bookmarks = slices.Delete(s.Bookmarks, 0, 1)
 		if s.attached() && s.KeepOnClose { // otherwise the session itself is probably ending
-			s.vhost.noteLimit(&m.work.Limits.Bookmarks, "a session of user", s.User)
+			s.vhost.noteLimit(&cx.work.Limits.Bookmarks, "a session of user", s.User)
 		}
 	}
 	s.Bookmarks = append(s.Bookmarks, c.bookmark())
-	m.touch(s)
+	cx.touch(s)
 }
 
 // takeBookmark removes the bookmark of a new reader's predecessor: a reader of the same stream with the
 // same x-stream-offset, preferably with the same tag, or else the oldest. The new reader continues there,
 // unless its own connection has ended the predecessor, which is how a client starts again.
-func (m *Machine) takeBookmark(c *consumer) {
+func (c *consumer) takeBookmark(cx *context) {
 	s := c.channel.session
 	if len(s.Bookmarks) == 0 {
 		return
 	}
-	m.steps += len(s.Bookmarks) * stepsVisit
+	cx.steps += len(s.Bookmarks) * stepsVisit
 	own := c.bookmark()
 	alike := slices.DeleteFunc(slices.Clone(s.Bookmarks), func(b bookmark) bool { return b.Queue != own.Queue || b.Start != own.Start })
 	if len(alike) == 0 {
@@ -95,5 +96,5 @@ func (m *Machine) takeBookmark(c *consumer) {
 		c.place = found.place
 	}
 	s.Bookmarks = slices.DeleteFunc(s.Bookmarks, func(b bookmark) bool { return b == found })
-	m.touch(s)
+	cx.touch(s)
 }

@@ -4,9 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
@@ -33,9 +34,10 @@ func (q *queue) checkReader(h *channel, x *entry.Consume) (Code, string) {
 	case h.Limit != 0:
 		return CodeNotImplemented, what + " does not support global qos"
 	}
-	t := tableOf(x.Arguments)
-	if _, ok := t.Get(argumentPriority); ok {
-		return CodePreconditionFailed, fmt.Sprintf("invalid arg '%s' for %s of queue type rabbit_stream_queue", argumentPriority, what)
+	t := message.TableOf(x.Arguments)
+	if _, ok := t.Get(settings.ArgumentPriority); ok {
+		return CodePreconditionFailed,
+			fmt.Sprintf("invalid arg '%s' for %s of queue type rabbit_stream_queue", settings.ArgumentPriority, what)
 	}
 	if _, wrong := q.stream.place(t, 0); wrong != "" {
 		return CodePreconditionFailed, fmt.Sprintf("invalid arg '%s' for %s: %s", argumentOffset, what, wrong)
@@ -69,7 +71,7 @@ func (s *streamState) place(t message.Table, stamp int64) (p place, wrong string
 		case "next":
 			return place{Offset: s.Next}, ""
 		}
-		age, ok := parseAge(x)
+		age, ok := settings.ParseAge(x)
 		if !ok {
 			return p, "invalid_max_age"
 		}
@@ -78,7 +80,7 @@ func (s *streamState) place(t message.Table, stamp int64) (p place, wrong string
 	n, ok := message.Integer(value)
 	switch {
 	case !ok:
-		return p, unacceptable(value)
+		return p, settings.Unacceptable(value)
 	case n < 0:
 		return place{Offset: s.fromEnd(uint64(-n))}, ""
 	}
@@ -107,23 +109,6 @@ func (s *streamState) placeAt(stamp int64) place {
 	return place{Offset: s.Next}
 }
 
-// ageUnits are the units of an age, in milliseconds.
-var ageUnits = map[string]int64{"Y": 365 * 24 * 3600e3, "M": 30 * 24 * 3600e3, "D": 24 * 3600e3, "h": 3600e3, "m": 60e3, "s": 1e3}
-
-// parseAge converts an age such as 7D to milliseconds, capped at a hundred years.
-func parseAge(text string) (int64, bool) {
-	if text == "" {
-		return 0, false
-	}
-	n, err := strconv.ParseUint(text[:len(text)-1], 10, 63)
-	unit := ageUnits[text[len(text)-1:]]
-	if err != nil || n == 0 || unit == 0 {
-		return 0, false
-	}
-	limit := 100 * ageUnits["Y"]
-	return int64(min(n, uint64(limit/unit))) * unit, true
-}
-
 // progress is a stream consumer's stored position.
 type progress struct {
 	Reads bool
@@ -132,33 +117,33 @@ type progress struct {
 
 // code encodes or decodes a consumer's position in a stream. It writes nothing for other consumers,
 // unless more fields follow.
-func (p *progress) code(c *rowCoder, more bool) {
-	if !c.tail(more || *p != progress{}) {
+func (p *progress) code(c *codec.Coder, more bool) {
+	if !c.Tail(more || *p != progress{}) {
 		return
 	}
-	p.Reads = p.Reads || !c.encoding
-	c.u64(&p.Offset)
-	c.i64(&p.NotBefore)
+	p.Reads = p.Reads || !c.Encoding
+	c.U64(&p.Offset)
+	c.I64(&p.NotBefore)
 }
 
 // sameOffset reports whether two consumes have the same x-stream-offset. A reconnecting client
 // repeats its original request, but means to continue where it stopped.
 func sameOffset(earlier, now []byte) bool {
-	a, _ := tableOf(earlier).Get(argumentOffset)
-	b, _ := tableOf(now).Get(argumentOffset)
+	a, _ := message.TableOf(earlier).Get(argumentOffset)
+	b, _ := message.TableOf(now).Get(argumentOffset)
 	return a == b
 }
 
 // beginReading sends a stream consumer's start to its node. A resumed consumer starts at its stored
 // position.
-func (m *Machine) beginReading(c *consumer) *Effect {
+func (c *consumer) beginReading(cx *context) *Effect {
 	s := c.queue.stream
 	if !c.Reads {
 		c.Reads = true
-		c.place, _ = s.place(tableOf(c.Arguments), m.header.Stamp)
-		m.takeBookmark(c)
+		c.place, _ = s.place(message.TableOf(c.Arguments), cx.header.Stamp)
+		c.takeBookmark(cx)
 	}
-	e := m.emit(c.channel.session, EffectReading, c.Channel)
+	e := c.channel.session.emit(cx, EffectReading, c.Channel)
 	if e != nil {
 		e.Name = c.Tag
 		e.Tag = s.number()
@@ -166,7 +151,7 @@ func (m *Machine) beginReading(c *consumer) *Effect {
 		e.Request = uint64(c.NotBefore)
 		e.Count = cmp.Or(c.Limit, unsettledMax)
 		e.Record = c.Arguments
-		e.Incarnation = uint64(m.header.Stamp)
+		e.Incarnation = uint64(cx.header.Stamp)
 		e.NoAck = c.NoAck
 		e.Text = c.queue.Name
 	}
@@ -186,8 +171,8 @@ func (m *Machine) applyProgress(x *entry.Progress) {
 }
 
 // endReading notifies a stream consumer's node that the consumer has ended.
-func (m *Machine) endReading(c *consumer) {
-	if e := m.emit(c.channel.session, EffectReading, c.Channel); e != nil {
+func (c *consumer) endReading(cx *context) {
+	if e := c.channel.session.emit(cx, EffectReading, c.Channel); e != nil {
 		e.Name = c.Tag
 	}
 }
@@ -201,4 +186,49 @@ func (m *View) StreamPlace(vhost, queue string, before int) (stream, offset uint
 	}
 	s := v.queueByName[queue].stream
 	return s.number(), s.fromEnd(s.count - min(uint64(before), s.count))
+}
+
+// nodeReaders is the number of a stream's consumers at one node; 0 is no node. A stream keeps these
+// counts, so that a listing need not visit its consumers.
+type nodeReaders struct {
+	node  uint64
+	count int
+}
+
+// countReader adds n to a stream's count of consumers at this consumer's node. It does nothing for
+// other queues.
+func (c *consumer) countReader(n int) {
+	s := c.queue.stream
+	if s == nil || c.gone {
+		return
+	}
+	node := c.channel.session.Node
+	if node != 0 && c.channel.session.named() {
+		c.queue.vhost.namedReaders += n
+	}
+	at := slices.IndexFunc(s.readers, func(x nodeReaders) bool { return x.node == node })
+	if at < 0 {
+		at = len(s.readers)
+		s.readers = append(s.readers, nodeReaders{node: node})
+	}
+	s.readers[at].count += n
+	if s.readers[at].count == 0 {
+		s.readers = slices.Delete(s.readers, at, at+1)
+	}
+}
+
+// setNode changes the node of a named session, and updates the streams' counts of consumers per
+// node. The work is bounded, because such a session's consumers are limited.
+func (s *session) setNode(node uint64) {
+	s.countReaders(-1)
+	s.Node = node
+	s.countReaders(1)
+}
+
+func (s *session) countReaders(n int) {
+	for _, h := range s.channels {
+		for _, c := range h.consumers {
+			c.countReader(n)
+		}
+	}
 }

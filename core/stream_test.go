@@ -25,7 +25,7 @@ func TestAStreamsMessagesHaveOneHistoryWithAndWithoutAJump(t *testing.T) {
 		offsets = append(offsets, [2]uint64{jumping.Next, continuing.Next})
 		jumping.Next += 1 + gapWide
 		continuing.Next++
-		m.continueStream(continuing)
+		continuing.continueStream(&m.context)
 		a := Lineage{next: jumping.Next}
 		a.present.Number = uint64(number + 1)
 		a.present.Cluster = cluster

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -15,7 +16,7 @@ import (
 
 // The tables of subscriber sessions and their messages.
 const (
-	tableSubscription table = iota + 52
+	tableSubscription codec.Table = iota + 52
 	tableHandshakes
 	tableStored
 )
@@ -77,17 +78,17 @@ func (u *subscriber) teardownSteps() int {
 }
 
 // endSubscriber deletes the additional rows of an ending session, and makes its will due.
-func (m *Machine) endSubscriber(s *session) {
+func (s *session) endSubscriber(cx *context) {
 	if s.subscriber == nil {
 		return
 	}
 	if w := s.will(); w != nil {
 		w.Will.Delay = 0
-		m.restartWill(s)
+		s.restartWill(cx)
 	}
 	s.subscriber.each(func(o object) {
 		o.state().gone = true
-		m.touch(o)
+		cx.touch(o)
 	})
 	for _, x := range slices.Backward(s.subscriber.subscriptions) { // in this order no list must be shifted
 		s.vhost.indexFilter(&x.Subscription, -1)
@@ -108,7 +109,7 @@ func (s *session) awaitsConsumers() bool {
 	return s.subscriber != nil && slices.ContainsFunc(s.channels, func(h *channel) bool { return len(h.byTag) < len(h.consumers) })
 }
 
-// subscriberOf is sessionOf for the commands of subscriber sessions.
+// subscriberOf is policies.SessionOf for the commands of subscriber sessions.
 func (m *Machine) subscriberOf(r *entry.Ref) *session {
 	if s := m.sessionOf(r); s != nil && s.subscriber != nil && m.has(feature.Subscribers) {
 		return s
@@ -160,9 +161,9 @@ func (m *Machine) replyWithState(h *channel, kind entry.Kind) {
 	if recorded {
 		h.describeAttempts(state)
 	}
-	c := rowCoder{encoding: true}
+	c := codec.Coder{Encoding: true}
 	state.code(&c)
-	e.Text = string(c.buf)
+	e.Text = string(c.Buf)
 }
 
 func (m *Machine) applySubscriberUpdate(x *entry.SubscriberUpdate) {
@@ -171,7 +172,7 @@ func (m *Machine) applySubscriberUpdate(x *entry.SubscriberUpdate) {
 		return
 	}
 	if w := s.will(); w != nil && x.CancelWill && w.Due == 0 {
-		m.dropStored(w)
+		w.drop(&m.context)
 	}
 	if x.SetExpiry {
 		s.Expiry = x.Expiry
@@ -205,24 +206,24 @@ type SubscriberState struct {
 	ReportPending bool
 }
 
-func (x *SubscriberState) code(c *rowCoder) {
-	codeEach(c, &x.Subscriptions, c.subscription)
-	codeEach(c, &x.Broken, c.subscription)
-	codeEach(c, &x.Consumers, c.subscription)
-	codeEach(c, &x.Incomplete, c.u16)
-	if c.tail(x.NextTag != 0) {
-		c.u64(&x.NextTag)
-		codeEach(c, &x.Begun, c.attempt)
-		c.u64s(&x.Unsent)
-		c.boolean(&x.ReportPending)
+func (x *SubscriberState) code(c *codec.Coder) {
+	codec.Each(c, &x.Subscriptions, func(s *entry.Subscription) { codeSubscription(c, s) })
+	codec.Each(c, &x.Broken, func(s *entry.Subscription) { codeSubscription(c, s) })
+	codec.Each(c, &x.Consumers, func(s *entry.Subscription) { codeSubscription(c, s) })
+	codec.Each(c, &x.Incomplete, c.U16)
+	if c.Tail(x.NextTag != 0) {
+		c.U64(&x.NextTag)
+		codec.Each(c, &x.Begun, func(a *entry.Attempt) { codeAttempt(c, a) })
+		c.U64s(&x.Unsent)
+		c.Bool(&x.ReportPending)
 	}
 }
 
 // SubscriberState decodes the reply to an entry.SubscriberOpen or entry.SubscriberSent. Errors wrap ErrRow.
 func (e *Effect) SubscriberState() (x SubscriberState, err error) {
-	c := rowCoder{buf: []byte(e.Text)}
+	c := codec.Coder{Buf: []byte(e.Text)}
 	x.code(&c)
-	return x, c.err
+	return x, c.Err
 }
 
 func (s *session) subscriberState() *SubscriberState {

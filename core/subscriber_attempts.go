@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -26,21 +27,21 @@ type attemptsRow struct {
 	UnsentFrom uint64
 }
 
-func (x *attemptsRow) code(c *rowCoder) {
-	if !c.tail(len(x.Begun)+len(x.Unsent) > 0 || x.Epoch != 0 || x.UnsentFrom != 0) {
+func (x *attemptsRow) code(c *codec.Coder) {
+	if !c.Tail(len(x.Begun)+len(x.Unsent) > 0 || x.Epoch != 0 || x.UnsentFrom != 0) {
 		return
 	}
-	codeEach(c, &x.Begun, c.attempt)
-	c.u64(&x.Epoch)
-	c.u64s(&x.Unsent)
-	c.u64(&x.UnsentFrom)
+	codec.Each(c, &x.Begun, func(a *entry.Attempt) { codeAttempt(c, a) })
+	c.U64(&x.Epoch)
+	c.U64s(&x.Unsent)
+	c.U64(&x.UnsentFrom)
 }
 
-func (c *rowCoder) attempt(x *entry.Attempt) {
-	c.u64(&x.Tag)
-	c.u8(&x.QoS)
-	c.boolean(&x.Retain)
-	codeEach(c, &x.Identifiers, c.u32)
+func codeAttempt(c *codec.Coder, x *entry.Attempt) {
+	c.U64(&x.Tag)
+	c.U8(&x.QoS)
+	c.Bool(&x.Retain)
+	codec.Each(c, &x.Identifiers, c.U32)
 }
 
 func searchAttempt(list []entry.Attempt, tag uint64) (at int, ok bool) {
@@ -68,8 +69,8 @@ func (m *Machine) applySubscriberSent(x *entry.SubscriberSent) {
 		return
 	}
 	m.payer = s.vhost
-	k := m.changeHandshakes(s)
-	m.recordAttempts(h, &k.attemptsRow, x.Begun)
+	k := s.changeHandshakes(&m.context)
+	h.recordAttempts(&m.context, &k.attemptsRow, x.Begun)
 	if superseded := k.Epoch == x.Epoch+1; superseded || x.UnsentFrom == 0 {
 		return
 	}
@@ -81,12 +82,12 @@ func (m *Machine) applySubscriberSent(x *entry.SubscriberSent) {
 	}
 }
 
-func (m *Machine) recordAttempts(h *channel, row *attemptsRow, attempts []entry.Attempt) {
-	m.steps += (len(row.Begun) + len(attempts)) * stepsVisit
+func (h *channel) recordAttempts(cx *context, row *attemptsRow, attempts []entry.Attempt) {
+	cx.steps += (len(row.Begun) + len(attempts)) * stepsVisit
 	row.Begun = slices.DeleteFunc(row.Begun, func(x entry.Attempt) bool { return !h.unsettled(x.Tag) })
 	for _, x := range attempts {
 		if at, known := searchAttempt(row.Begun, x.Tag); !known && h.unsettled(x.Tag) && len(row.Begun) < IncompleteMax {
-			m.steps += (len(row.Begun) - at) / pointersMoved
+			cx.steps += (len(row.Begun) - at) / pointersMoved
 			row.Begun = slices.Insert(row.Begun, at, x)
 		}
 	}
@@ -94,15 +95,15 @@ func (m *Machine) recordAttempts(h *channel, row *attemptsRow, attempts []entry.
 
 // passOnUnsent keeps the last report valid if a connection ends before it has resumed a consumer. Otherwise its successor
 // would take the unsent deliveries for repeats, and drop those at QoS 0.
-func (m *Machine) passOnUnsent(h *channel) {
+func (h *channel) passOnUnsent(cx *context) {
 	s := h.session
-	if s.subscriber == nil || h.Number != entry.ChannelReliable || !m.has(feature.UnsentDeliveriesReturn) {
+	if s.subscriber == nil || h.Number != entry.ChannelReliable || !cx.has(feature.UnsentDeliveriesReturn) {
 		return
 	}
 	k := s.subscriber.handshakes
 	idle := !s.Failed && len(h.consumers) > 0 && !slices.ContainsFunc(h.consumers, func(c *consumer) bool { return !c.Claim })
 	if idle && k != nil && k.Epoch != 0 && k.Epoch+1 == s.Epoch {
-		m.changeHandshakes(s).Epoch = s.Epoch
+		s.changeHandshakes(cx).Epoch = s.Epoch
 	}
 }
 
@@ -124,11 +125,8 @@ func (h *channel) describeAttempts(x *SubscriberState) {
 	}
 }
 
-// argumentSingleReceiver makes a shared queue prefer the loss of a QoS 2 message to a second receiver.
-const argumentSingleReceiver = "x-mqtt-single-receiver"
-
 // staysWithClient reports whether a delivery was sent at QoS 2 from a shared queue with
-// argumentSingleReceiver. Its client may have the message, so no other client must get it.
+// settings.ArgumentSingleReceiver. Its client may have the message, so no other client must get it.
 func (h *channel) staysWithClient(tag uint64) bool {
 	begun := h.begun()
 	at, ok := searchAttempt(begun, tag)
@@ -136,7 +134,7 @@ func (h *channel) staysWithClient(tag uint64) bool {
 		return false
 	}
 	q := h.session.vhost.queueByID(h.flight.Get(tag).Queue)
-	return q != nil && q.Owner == 0 && q.set.singleReceiver
+	return q != nil && q.Owner == 0 && q.set.SingleReceiver
 }
 
 // resendOrphans repeats the begun deliveries whose consumer has ended, such as that of a shared
@@ -147,7 +145,7 @@ func (m *Machine) resendOrphans(h *channel) {
 	}
 	m.steps += len(h.begun()) * stepsVisit
 	for _, x := range h.begun() {
-		if r := h.flight.Get(x.Tag); r != nil && r.Flags&(flagOwed|flagGathered) == flagOwed && m.holder(h, r) == nil {
+		if r := h.flight.Get(x.Tag); r != nil && r.Flags&(flagOwed|flagGathered) == flagOwed && h.holder(r) == nil {
 			m.resendOrphan(h, x.Tag)
 		}
 	}
@@ -155,7 +153,7 @@ func (m *Machine) resendOrphans(h *channel) {
 
 func (m *Machine) resendOrphan(h *channel, tag uint64) {
 	m.sendAgain(h, tag)
-	e := m.emit(h.session, EffectDelivered, h.Number)
+	e := h.session.emit(&m.context, EffectDelivered, h.Number)
 	if e == nil {
 		return
 	}

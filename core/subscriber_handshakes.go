@@ -7,6 +7,7 @@ import (
 	"sort"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 )
 
 // IncompleteMax limits a session's deliveries that are received and not completed. An endpoint
@@ -29,12 +30,12 @@ type handshakes struct {
 	handshakesRow
 }
 
-func (k *handshakes) key(dst []byte) []byte { return keyOf(dst, tableHandshakes, k.Session) }
+func (k *handshakes) key(dst []byte) []byte { return codec.Key(dst, tableHandshakes, k.Session) }
 
-func (k *handshakesRow) code(c *rowCoder) {
-	c.u64(&k.Session)
-	c.bytes(&k.Receipts)
-	codeEach(c, &k.Incomplete, c.u16)
+func (k *handshakesRow) code(c *codec.Coder) {
+	c.U64(&k.Session)
+	c.Bytes(&k.Receipts)
+	codec.Each(c, &k.Incomplete, c.U16)
 	k.attemptsRow.code(c)
 }
 
@@ -49,11 +50,11 @@ func (k *handshakes) search(id uint16) (found entry.Receipt, offset int) {
 }
 
 // changeHandshakes returns a session's handshakes, marked as changed.
-func (m *Machine) changeHandshakes(s *session) *handshakes {
+func (s *session) changeHandshakes(cx *context) *handshakes {
 	k := allocated(&s.subscriber.handshakes)
 	k.Session = s.ID
-	m.steps += (len(k.Receipts)/8 + len(k.Incomplete)) / pointersMoved
-	m.touch(k)
+	cx.steps += (len(k.Receipts)/8 + len(k.Incomplete)) / pointersMoved
+	cx.touch(k)
 	return k
 }
 
@@ -71,13 +72,13 @@ func (m *Machine) applyTopicPublish(p *publication) {
 		m.publishAndRetain(h, p)
 		return
 	}
-	k := m.changeHandshakes(h.session)
+	k := h.session.changeHandshakes(&m.context)
 	known, at := k.search(x.Receipt.ID())
 	if known == x.Receipt {
 		m.observeStopped(h, x, p.loc, IncidentDuplicate, "dropped as a duplicate: its session had already published it with this packet id")
-		m.dropParts(h)
+		h.dropParts(&m.context)
 		m.counts.Duplicates++
-		m.confirm(h, EffectConfirmed, "")
+		h.confirm(&m.context, EffectConfirmed, "")
 		return
 	}
 	// A known packet id with another checksum is a new message. That happens if an asynchronous
@@ -96,7 +97,7 @@ func (m *Machine) applyHandshake(x *entry.Handshake) {
 	if h == nil {
 		return
 	}
-	k, code := m.changeHandshakes(h.session), CodeOK
+	k, code := h.session.changeHandshakes(&m.context), CodeOK
 	switch x.Step {
 	case entry.PublishReleased:
 		if known, at := k.search(x.ID); known != 0 {

@@ -3,8 +3,11 @@ package core
 import (
 	"strings"
 
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/annotation"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/topic"
 )
 
@@ -63,19 +66,19 @@ func (m *Machine) publishAndRetain(h *channel, p *publication) bool {
 	nack, incident := m.checkRetainedLimits(h.session, &row, replaced)
 	if nack != "" && h.Confirm {
 		m.observeStopped(h, x, p.loc, IncidentRefused, incident)
-		m.dropParts(h)
-		m.confirm(h, EffectNacked, nack)
+		h.dropParts(&m.context)
+		h.confirm(&m.context, EffectNacked, nack)
 		return false
 	}
 	if !m.applyPublish(p) {
 		return false
 	}
 	if keyed != nil {
-		m.addRival(keyed, name)
+		keyed.addRival(&m.context, name)
 	}
 	if row.Body > 0 && nack == "" {
 		m.observeUnretained(old, IncidentDeleted, textReplaced)
-		m.store(v, row, old)
+		v.store(&m.context, row, old)
 	} else if old != nil {
 		m.unretain(old)
 	}
@@ -102,22 +105,22 @@ const textReplaced = "no longer retained, because a later message to its topic r
 // unretain deletes a retained message in favour of a later one.
 func (m *Machine) unretain(x *storedMessage) {
 	m.observeUnretained(x, IncidentDeleted, textReplaced)
-	m.dropStored(x)
+	x.drop(&m.context)
 }
 
 // retainedPage is the number of ready messages up to which a scan fills a queue.
 const retainedPage = 1024
 
 func (q *queue) retainedPage() int {
-	if q.set.maxLength == none {
+	if q.set.MaxLength == none {
 		return retainedPage
 	}
-	return int(min(max(q.set.maxLength, 1), retainedPage))
+	return int(min(max(q.set.MaxLength, 1), retainedPage))
 }
 
 // wantsRetained reports whether a Tick must continue the queue's scans.
 func (q *queue) wantsRetained() bool {
-	return len(q.scanning()) > 0 && q.ready.len() <= q.retainedPage()/2
+	return len(q.scanning()) > 0 && q.ready.Len() <= q.retainedPage()/2
 }
 
 // sendRetained continues a queue's scans until the queue has enough messages, or the work budget is
@@ -158,7 +161,7 @@ func (m *Machine) scanByKey(q *queue, x *subscription) (done bool) {
 		if !strings.HasPrefix(name, first) || (wildcard < 0 && name != first) {
 			break
 		}
-		if q.ready.len() >= q.retainedPage() || (advanced && m.sliceSpent()) {
+		if q.ready.Len() >= q.retainedPage() || (advanced && m.sliceSpent()) {
 			x.Next = name
 			return false
 		}
@@ -187,7 +190,7 @@ func (m *Machine) scanByTopic(q *queue, x *subscription) (done bool) {
 		if stored == nil || !strings.HasPrefix(stored.Name, prefix) {
 			return true
 		}
-		if q.ready.len() >= q.retainedPage() || (advanced && m.sliceSpent()) {
+		if q.ready.Len() >= q.retainedPage() || (advanced && m.sliceSpent()) {
 			x.Next = stored.Name
 			return false
 		}
@@ -210,14 +213,14 @@ func (m *Machine) scanByTopic(q *queue, x *subscription) (done bool) {
 func (m *Machine) copyRetained(q *queue, x *storedMessage, key, subscription string) {
 	v := q.vhost
 	m.steps += stepsObject + len(subscription)
-	m.freshen(v)
+	v.freshen(&m.context)
 	v.Messages++
 	m.touch(v)
 	r := ready.Ref{Number: v.Messages, Loc: uint64(x.Loc), Size: x.Size}
 	m.holdContent(&x.storedMessageRow)
 	with := sideData{parts: x.Parts}
-	if q.set.deadLetters {
-		with.annotations = &annotationData{Key: key}
+	if q.set.DeadLetters {
+		with.annotations = &annotation.Data{Key: key}
 	}
 	m.putSideData(v, &r, 1, with)
 	m.layMore(v, &r, sideData{remarked: true})
@@ -236,4 +239,23 @@ func (q *queue) scanning() []*subscription {
 		return nil
 	}
 	return *q.scans
+}
+
+// applyRetainedDelete deletes one retained message, whether or not its topic is read yet. Copies that
+// are in subscribers' queues already stay.
+func (m *Machine) applyRetainedDelete(cmd *entry.RetainedDelete) {
+	h := m.channelOf(&cmd.Ref)
+	if h == nil || !m.has(feature.RetainedDeletion) {
+		return
+	}
+	deleted := 0
+	for _, name := range [...]string{nameByTopic(cmd.Exchange, cmd.Topic), nameByKey(cmd.Exchange, topic.RoutingKey(cmd.Topic))} {
+		m.steps += stepsSeek
+		if x := h.session.vhost.retained.find(name); x != nil && x.Version == cmd.Version && fitsInName(cmd.Exchange) {
+			m.observeUnretained(x, IncidentDeleted, "no longer retained, because user '"+h.session.User+"' deleted it")
+			x.drop(&m.context)
+			deleted++
+		}
+	}
+	m.replyRepaired(h, cmd.Kind(), "", deleted, 0)
 }

@@ -49,11 +49,11 @@ func digestOfName(name string) uint64 {
 }
 
 // addRival records that a retained publish, whose topic has the given name, may have replaced x.
-func (m *Machine) addRival(x *storedMessage, name string) {
-	m.steps += len(name) + len(x.Rivals)
+func (x *storedMessage) addRival(cx *context, name string) {
+	cx.steps += len(name) + len(x.Rivals)
 	if digest := digestOfName(name); len(x.Rivals) < rivalsMax && !slices.Contains(x.Rivals, digest) {
 		x.Rivals = append(x.Rivals, digest)
-		m.touch(x)
+		cx.touch(x)
 	}
 }
 

@@ -1,22 +1,23 @@
 package core
 
 import (
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
 // This file loads the rows of subscriber sessions, and moves them with their vhost.
 
 // subscriberOwning returns the subscriber session that a row belongs to, or nil.
-func (m *Machine) subscriberOwning(c *rowCoder, id uint64) *session {
+func (m *Machine) subscriberOwning(c *codec.Coder, id uint64) *session {
 	s := m.ownerOf(c, id)
 	if s == nil || s.subscriber == nil {
-		c.fail("the row's session is not a subscriber session")
+		c.Fail("the row's session is not a subscriber session")
 		return nil
 	}
 	return s
 }
 
-func (m *Machine) loadSubscription(c *rowCoder) {
+func (m *Machine) loadSubscription(c *codec.Coder) {
 	x := &subscription{meta: meta{stored: true}}
 	x.code(c)
 	if s := m.subscriberOwning(c, x.Session); s != nil {
@@ -24,7 +25,7 @@ func (m *Machine) loadSubscription(c *rowCoder) {
 	}
 }
 
-func (m *Machine) loadHandshakes(c *rowCoder) {
+func (m *Machine) loadHandshakes(c *codec.Coder) {
 	k := &handshakes{meta: meta{stored: true}}
 	k.code(c)
 	if s := m.subscriberOwning(c, k.Session); s != nil {
@@ -32,7 +33,7 @@ func (m *Machine) loadHandshakes(c *rowCoder) {
 	}
 }
 
-func (m *Machine) loadStored(c *rowCoder) {
+func (m *Machine) loadStored(c *codec.Coder) {
 	var row storedMessageRow
 	row.code(c)
 	if v := m.vhostOf(c, row.Vhost); v != nil {

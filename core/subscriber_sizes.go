@@ -29,10 +29,10 @@ func (c *consumer) sizeLimit() uint64 {
 
 // nextFitting returns the consumer with credit that gets a queue's first message, or nil if the message must wait for one
 // that has none. It also returns the work done in steps.
-func (m *View) nextFitting(q *queue) (next *consumer, steps int) {
-	head := q.ready.top().Head()
+func (q *queue) nextFitting() (next *consumer, steps int) {
+	head := q.ready.Top().Head()
 	needed := q.vhost.sizeOf(&head) + packetOverhead
-	if q.first == nil || q.first.sizeLimit() >= needed || q.set.singleActive || !m.has(feature.FittingMembers) {
+	if q.first == nil || q.first.sizeLimit() >= needed || q.set.SingleActive || !q.vhost.has(feature.FittingMembers) {
 		return q.first, 0
 	}
 	highest := uint64(0)
@@ -48,8 +48,8 @@ func (m *View) nextFitting(q *queue) (next *consumer, steps int) {
 }
 
 // reviewFitting serves a queue again after one of its consumers has gone, for which its first message may have waited.
-func (m *Machine) reviewFitting(q *queue) {
-	if q.vhost.sizeLimits > 0 && m.has(feature.FittingMembers) {
-		m.wait(q)
+func (q *queue) reviewFitting(cx *context) {
+	if q.vhost.sizeLimits > 0 && cx.has(feature.FittingMembers) {
+		q.wait(cx)
 	}
 }

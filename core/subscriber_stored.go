@@ -6,6 +6,7 @@ import (
 
 	"github.com/RaduBerinde/btreemap"
 
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
@@ -41,30 +42,32 @@ type storedMessage struct {
 	timer timer
 }
 
-func (x *storedMessage) key(dst []byte) []byte { return keyOf(dst, tableStored, uint64(x.Vhost), x.ID) }
+func (x *storedMessage) key(dst []byte) []byte {
+	return codec.Key(dst, tableStored, uint64(x.Vhost), x.ID)
+}
 
-func (x *storedMessageRow) code(c *rowCoder) {
-	c.u32(&x.Vhost)
-	c.u64(&x.ID)
-	c.u64(&x.Version)
-	c.str(&x.Name)
-	c.i64(&x.Due)
-	if !c.hashing {
-		c.u64((*uint64)(&x.Loc))
+func (x *storedMessageRow) code(c *codec.Coder) {
+	c.U32(&x.Vhost)
+	c.U64(&x.ID)
+	c.U64(&x.Version)
+	c.Text(&x.Name)
+	c.I64(&x.Due)
+	if !c.Hashing {
+		c.U64((*uint64)(&x.Loc))
 	}
-	c.u32(&x.Size)
-	c.u64(&x.Body)
-	c.parts(&x.Parts)
+	c.U32(&x.Size)
+	c.U64(&x.Body)
+	c.Parts(&x.Parts)
 	isWill := x.Will != nil
-	c.boolean(&isWill)
+	c.Bool(&isWill)
 	if isWill {
 		allocated(&x.Will).code(c)
 	}
-	if c.tail(x.Principal != "" || len(x.Rivals) > 0) {
-		c.str(&x.Principal)
+	if c.Tail(x.Principal != "" || len(x.Rivals) > 0) {
+		c.Text(&x.Principal)
 	}
-	if c.tail(len(x.Rivals) > 0) {
-		c.u64s(&x.Rivals)
+	if c.Tail(len(x.Rivals) > 0) {
+		c.U64s(&x.Rivals)
 	}
 }
 
@@ -139,7 +142,7 @@ func (v *vhost) eachStored(visit func(*storedMessage)) {
 
 func (v *vhost) indexStored(row storedMessageRow) *storedMessage {
 	x := &storedMessage{storedMessageRow: row, vhost: v}
-	x.timer = timer{table: tableStored, vhost: v.Vhost, id: row.ID, owner: x}
+	x.timer = timer{Table: tableStored, Vhost: v.Vhost, ID: row.ID, Owner: x}
 	l := x.list()
 	if l.byName == nil {
 		const degree = 16
@@ -152,47 +155,47 @@ func (v *vhost) indexStored(row storedMessageRow) *storedMessage {
 }
 
 // store adds a retained message or a will. It replaces old, which may be nil.
-func (m *Machine) store(v *vhost, row storedMessageRow, old *storedMessage) {
-	m.steps += stepsObject
+func (v *vhost) store(cx *context, row storedMessageRow, old *storedMessage) {
+	cx.steps += stepsObject
 	v.Delayed++
-	m.touch(v)
+	cx.touch(v)
 	row.Vhost = v.Vhost
 	row.ID = v.Delayed
 	row.Version = v.Delayed
-	m.holdContent(&row)
+	cx.holdContent(&row)
 	if old == nil {
-		m.touch(v.indexStored(row))
+		cx.touch(v.indexStored(row))
 		return
 	}
-	m.releaseContent(&old.storedMessageRow)
+	cx.releaseContent(&old.storedMessageRow)
 	row.ID = old.ID
 	row.Name = old.Name // shares its memory with the index
 	old.list().count(&row, 1)
 	old.list().count(&old.storedMessageRow, -1)
 	old.storedMessageRow = row
-	m.touch(old)
+	cx.touch(old)
 }
 
-func (m *Machine) holdContent(x *storedMessageRow) {
-	m.steps += len(x.Parts) * stepsVisit
-	m.live.add(uint64(x.Loc), x.Size)
-	m.live.addParts(x.Parts)
+func (cx *context) holdContent(x *storedMessageRow) {
+	cx.steps += len(x.Parts) * stepsVisit
+	cx.live.Add(uint64(x.Loc), x.Size)
+	cx.live.AddParts(x.Parts)
 }
 
-func (m *Machine) releaseContent(x *storedMessageRow) {
-	m.steps += len(x.Parts) * stepsVisit
-	m.live.remove(uint64(x.Loc), x.Size)
-	m.live.removeParts(x.Parts)
+func (cx *context) releaseContent(x *storedMessageRow) {
+	cx.steps += len(x.Parts) * stepsVisit
+	cx.live.Remove(uint64(x.Loc), x.Size)
+	cx.live.RemoveParts(x.Parts)
 }
 
-func (m *Machine) dropStored(x *storedMessage) {
-	m.steps += stepsObject
-	m.releaseContent(&x.storedMessageRow)
+func (x *storedMessage) drop(cx *context) {
+	cx.steps += stepsObject
+	cx.releaseContent(&x.storedMessageRow)
 	x.gone = true
 	x.list().byName.Delete(x.Name)
 	x.list().count(&x.storedMessageRow, -1)
 	x.list().tidy()
-	m.touch(x)
+	cx.touch(x)
 }
 
 // drainStored frees the retained messages and wills of a deleted vhost, and reports whether none
@@ -203,7 +206,7 @@ func (m *Machine) drainStored(v *vhost) bool {
 			if m.clearLeft <= 0 || m.sliceSpent() {
 				return false
 			}
-			m.dropStored(l.newest())
+			l.newest().drop(&m.context)
 		}
 	}
 	return true
@@ -224,7 +227,7 @@ func (x *storedMessage) isDue(now int64) bool { return x.Due != 0 && x.Due <= no
 
 func (x *storedMessage) due(m *Machine) {
 	if !x.gone && x.Will != nil && x.isDue(m.header.Stamp) {
-		m.excuseWill(x)
+		x.excuseWill(&m.context)
 	}
 	if x.gone || !x.isDue(m.header.Stamp) {
 		return
@@ -234,5 +237,5 @@ func (x *storedMessage) due(m *Machine) {
 	} else if !x.vhost.Deleted {
 		m.publishWill(x)
 	}
-	m.dropStored(x)
+	x.drop(&m.context)
 }

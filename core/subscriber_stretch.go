@@ -35,10 +35,10 @@ func (q *queue) waitsForBroker() bool {
 }
 
 // setStretched lets a queue exceed its length limit, or makes its timer drop the excess.
-func (m *Machine) setStretched(q *queue, stretched bool) {
+func (q *queue) setStretched(cx *context, stretched bool) {
 	if q.Stretched != stretched {
 		q.Stretched = stretched
-		m.touch(q)
+		cx.touch(q)
 	}
 }
 
@@ -55,14 +55,14 @@ func (m *Machine) applySubscriberSlow(x *entry.SubscriberSlow) {
 	}
 	m.steps += len(h.consumers) * stepsVisit
 	for _, c := range h.consumers {
-		m.setStretched(c.queue, false)
+		c.queue.setStretched(&m.context, false)
 	}
 }
 
 // slowDown asks a publisher's node to wait, if the current publish has entered a stretched queue.
-func (m *Machine) slowDown(publisher *session) {
+func (s *session) slowDown(cx *context) {
 	excess := int64(0)
-	for _, q := range m.waiting {
+	for _, q := range cx.waiting {
 		if q.Stretched {
 			excess = max(excess, q.excess())
 		}
@@ -70,7 +70,7 @@ func (m *Machine) slowDown(publisher *session) {
 	if excess == 0 {
 		return
 	}
-	if e := m.emit(publisher, EffectBacklog, 0); e != nil {
+	if e := s.emit(cx, EffectBacklog, 0); e != nil {
 		e.Count = uint32(1 + excess/excessPerMilli)
 	}
 }

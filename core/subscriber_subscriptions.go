@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/topic"
 )
@@ -29,24 +30,24 @@ type subscription struct {
 }
 
 func (x *subscription) key(dst []byte) []byte {
-	return append(keyOf(dst, tableSubscription, x.Session), x.Name...)
+	return append(codec.Key(dst, tableSubscription, x.Session), x.Name...)
 }
 
-func (x *subscriptionRow) code(c *rowCoder) {
-	c.u64(&x.Session)
-	c.subscription(&x.Subscription)
-	c.u32(&x.Into)
-	c.str(&x.Next)
-	c.u64(&x.Newest)
+func (x *subscriptionRow) code(c *codec.Coder) {
+	c.U64(&x.Session)
+	codeSubscription(c, &x.Subscription)
+	c.U32(&x.Into)
+	c.Text(&x.Next)
+	c.U64(&x.Newest)
 }
 
-func (c *rowCoder) subscription(x *entry.Subscription) {
-	c.str(&x.Name)
-	c.str(&x.Exchange)
-	c.str(&x.Queue)
-	c.str(&x.Key)
-	c.booleans(&x.Shared, &x.BestEffort, &x.NoLocal)
-	c.u64(&x.Options)
+func codeSubscription(c *codec.Coder, x *entry.Subscription) {
+	c.Text(&x.Name)
+	c.Text(&x.Exchange)
+	c.Text(&x.Queue)
+	c.Text(&x.Key)
+	c.Bools(&x.Shared, &x.BestEffort, &x.NoLocal)
+	c.U64(&x.Options)
 }
 
 func subscriptionBytes(x *entry.Subscription) int {
@@ -130,7 +131,7 @@ func (m *Machine) applySubscribe(x *entry.Subscribe) {
 		sub.retainedScan = retainedScan{q.ID, old.Next, old.Newest}
 	}
 	if old != nil {
-		m.dropSubscription(s, old)
+		s.dropSubscription(&m.context, old)
 	}
 	s.indexSubscription(sub, 1)
 	m.steps += stepsObject + len(s.subscriber.subscriptions)/pointersMoved
@@ -161,7 +162,7 @@ func (m *Machine) establish(h *channel, x *entry.Subscribe) (Code, string) {
 	m.standIn = standIn{channel: h} // collects the results, so that a refusal does not close the channel
 	defer func() { m.standIn = standIn{} }()
 	s, result := h.session, &m.standIn.result
-	if x.Shared || !m.ownQueue(s, x.Queue) {
+	if x.Shared || !s.ownQueue(&m.context, x.Queue) {
 		m.applyQueueDeclare(&entry.QueueDeclare{
 			Ref: x.Ref, Name: x.Queue, Durable: !x.Shared, Exclusive: !x.Shared, AutoDelete: x.Shared, Arguments: x.Arguments,
 		})
@@ -183,7 +184,7 @@ func (m *Machine) establish(h *channel, x *entry.Subscribe) (Code, string) {
 
 // ownQueue reports whether a queue exists and is exclusive to the session. The session first takes
 // over an unused queue, such as one that was imported from another broker with its messages.
-func (m *Machine) ownQueue(s *session, name string) bool {
+func (s *session) ownQueue(cx *context, name string) bool {
 	q := s.vhost.queueByName[name]
 	if q == nil {
 		return false
@@ -192,7 +193,7 @@ func (m *Machine) ownQueue(s *session, name string) bool {
 		q.Owner = s.ID
 		at, _ := searchQueue(s.exclusive, q.ID)
 		s.exclusive = slices.Insert(s.exclusive, at, q)
-		m.touch(q)
+		cx.touch(q)
 	}
 	return q.Owner == s.ID
 }
@@ -207,18 +208,18 @@ func (m *Machine) applyUnsubscribe(x *entry.Unsubscribe) {
 		e.Code = CodeNotFound
 	}
 	if sub != nil {
-		m.dropSubscription(h.session, sub)
+		h.session.dropSubscription(&m.context, sub)
 		m.dismantle(h.session, sub)
 	}
 }
 
-func (m *Machine) dropSubscription(s *session, x *subscription) {
+func (s *session) dropSubscription(cx *context, x *subscription) {
 	s.indexSubscription(x, -1)
 	if q := s.vhost.queue[x.Into]; q != nil {
-		m.touch(q) // its deadline depends on its scans
+		cx.touch(q) // its deadline depends on its scans
 	}
 	x.gone = true
-	m.touch(x)
+	cx.touch(x)
 }
 
 // dismantle removes a dropped subscription's binding, or the consumer of a shared one, unless
@@ -295,7 +296,7 @@ func (m *Machine) leaveShared(h *channel, queue string) {
 	if at := slices.IndexFunc(h.consumers, func(c *consumer) bool { return c.queue.Name == queue }); at >= 0 {
 		c := h.consumers[at]
 		m.removeConsumer(c)
-		m.unlistConsumer(c)
+		c.unlist(&m.context)
 		m.resendOrphans(h)
 		m.giveBackOwed(c)
 		m.autoDelete(c.queue)
@@ -304,11 +305,11 @@ func (m *Machine) leaveShared(h *channel, queue string) {
 
 // skipsOwn reports whether only no-local subscriptions lead a message that the session publishes to
 // its own queue. name is the message's publication.topic.
-func (m *Machine) skipsOwn(u *subscriber, q *queue, routingKey []byte, name string) (skips bool) {
+func (u *subscriber) skipsOwn(cx *context, q *queue, routingKey []byte, name string) (skips bool) {
 	if u.noLocal == 0 {
 		return false
 	}
-	m.steps += len(u.subscriptions)*(stepsVisit+len(routingKey)/8+len(name)/64) + u.bytes/4
+	cx.steps += len(u.subscriptions)*(stepsVisit+len(routingKey)/8+len(name)/64) + u.bytes/4
 	key := string(routingKey)
 	matches := func(x *subscription) bool {
 		if name == "" {

@@ -42,22 +42,22 @@ func originalOf(r *message.Record) []byte {
 }
 
 // topicOf is TopicOf, charged to the work budget.
-func (m *Machine) topicOf(r *message.Record) string {
-	m.steps += stepsSession + len(r.Sections)/8
+func (cx *context) topicOf(r *message.Record) string {
+	cx.steps += stepsSession + len(r.Sections)/8
 	return TopicOf(r)
 }
 
 // routedTopic returns the topic by which a session's publish must be routed, or "" if the routing
 // key alone gives the right result.
-func (m *Machine) routedTopic(s *session, r *message.Record) string {
-	if (s.subscriber == nil && s.ID != WillSession) || !m.has(feature.ExactTopics) {
+func (s *session) routedTopic(cx *context, r *message.Record) string {
+	if (s.subscriber == nil && s.ID != WillSession) || !cx.has(feature.ExactTopics) {
 		return ""
 	}
 	plainFilters := s.vhost.oddFilters == 0
 	if plainFilters && r.Form == message.FormAMQP091 && len(r.RoutingKey) > 0 && r.RoutingKey[0] != '$' {
 		return "" // the common case, without an allocation
 	}
-	name := m.topicOf(r)
+	name := cx.topicOf(r)
 	if plainFilters && topic.IsPlain(name) {
 		return ""
 	}

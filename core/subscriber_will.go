@@ -2,6 +2,7 @@ package core
 
 import (
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
@@ -23,15 +24,15 @@ type willRow struct {
 	Protocol         entry.Protocol
 }
 
-func (w *willRow) code(c *rowCoder) {
-	c.u32(&w.Delay)
-	c.boolean(&w.Retain)
-	c.bytes(&w.Trace)
-	c.bytes(&w.Record)
-	c.str(&w.User)
-	c.str(&w.Connection)
-	c.u8((*uint8)(&w.Barred))
-	c.u8((*uint8)(&w.Protocol))
+func (w *willRow) code(c *codec.Coder) {
+	c.U32(&w.Delay)
+	c.Bool(&w.Retain)
+	c.Bytes(&w.Trace)
+	c.Bytes(&w.Record)
+	c.Text(&w.User)
+	c.Text(&w.Connection)
+	c.U8((*uint8)(&w.Barred))
+	c.U8((*uint8)(&w.Protocol))
 }
 
 // will returns the will of the last connection with the session's key, or nil.
@@ -43,25 +44,25 @@ func (s *session) will() *storedMessage {
 }
 
 // startWill starts the delay of a session's will, unless it is running.
-func (m *Machine) startWill(s *session) {
+func (s *session) startWill(cx *context) {
 	if w := s.will(); w != nil && w.Due == 0 {
-		m.restartWill(s)
+		s.restartWill(cx)
 	}
 }
 
 // restartWill starts the delay of a session's will anew.
-func (m *Machine) restartWill(s *session) {
+func (s *session) restartWill(cx *context) {
 	if w := s.will(); w != nil {
-		w.Due = max(m.header.Stamp+int64(w.Will.Delay)*1000, 1)
-		m.touch(w)
+		w.Due = max(cx.header.Stamp+int64(w.Will.Delay)*1000, 1)
+		cx.touch(w)
 	}
 }
 
 // pauseWill stops the delay of a session's will until restartWill.
-func (m *Machine) pauseWill(s *session) {
+func (s *session) pauseWill(cx *context) {
 	if w := s.will(); w != nil {
 		w.Due = 0
-		m.touch(w)
+		cx.touch(w)
 	}
 }
 
@@ -87,7 +88,7 @@ func (m *Machine) replaceWill(s *session, x *entry.SubscriberOpen, loc message.L
 		if old.Will.Delay == 0 || old.isDue(m.header.Stamp) {
 			m.publishWill(old)
 		}
-		m.dropStored(old)
+		old.drop(&m.context)
 	}
 	if len(x.Will) == 0 {
 		return
@@ -98,7 +99,7 @@ func (m *Machine) replaceWill(s *session, x *entry.SubscriberOpen, loc message.L
 		User: s.User, Connection: s.Connection, Barred: s.Barred, Protocol: s.Protocol,
 	}
 	row := storedMessageRow{Name: s.Key, Loc: loc, Size: uint32(len(x.Will)), Will: will, Principal: m.account(s.User, s.Owner)}
-	m.store(s.vhost, row, nil)
+	s.vhost.store(&m.context, row, nil)
 }
 
 // publishWill publishes a will through a stand-in for its session. The leader reports the publish,

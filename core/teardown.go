@@ -3,6 +3,7 @@ package core
 import (
 	"math"
 
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -73,16 +74,16 @@ type task struct {
 }
 
 // code encodes or decodes the task. more says that further fields follow.
-func (t *task) code(c *rowCoder, more bool) {
-	c.u8((*uint8)(&t.Ending))
-	if !c.tail(*t != task{Ending: t.Ending} || more) {
+func (t *task) code(c *codec.Coder, more bool) {
+	c.U8((*uint8)(&t.Ending))
+	if !c.Tail(*t != task{Ending: t.Ending} || more) {
 		return
 	}
-	c.u8((*uint8)(&t.Kind))
-	c.u64(&t.Subject)
-	c.u16(&t.Channel)
-	c.u64(&t.Cursor)
-	c.boolean(&t.Begun)
+	c.U8((*uint8)(&t.Kind))
+	c.U64(&t.Subject)
+	c.U16(&t.Channel)
+	c.U64(&t.Cursor)
+	c.Bool(&t.Begun)
 }
 
 func (v *vhost) tearingDown() bool {
@@ -163,10 +164,10 @@ func (m *Machine) endTeardown(v *vhost) {
 		return
 	}
 	for _, q := range stalled {
-		m.wait(q)
+		q.wait(&m.context)
 	}
 	m.serve()
 }
 
 // stalled reports whether a queue has a delivery to make, and no Tick is due to make it.
-func (q *queue) stalled() bool { return q.first != nil && q.ready.len() > 0 && !q.Behind }
+func (q *queue) stalled() bool { return q.first != nil && q.ready.Len() > 0 && !q.Behind }

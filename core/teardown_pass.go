@@ -59,7 +59,7 @@ func (m *Machine) visitSessions(v *vhost, t *task) (done bool) {
 		if s.gone {
 			continue
 		}
-		if m.sliceSpent() || m.needsOwnSlice(s) {
+		if m.sliceSpent() || s.needsOwnSlice(&m.context) {
 			t.Cursor = s.ID
 			return false
 		}
@@ -74,8 +74,8 @@ func (m *Machine) visitSessions(v *vhost, t *task) (done bool) {
 
 // needsOwnSlice reports whether a session is too large for the remaining work budget. Detaching a
 // named session cannot be split over entries.
-func (m *Machine) needsOwnSlice(s *session) bool {
-	return s.named() && s.inFlight() > m.batchItems() && m.steps >= m.budget.slice/4 && m.has(feature.WorkBudget)
+func (s *session) needsOwnSlice(cx *context) bool {
+	return s.named() && s.inFlight() > cx.batchItems() && cx.steps >= cx.budget.slice/4 && cx.has(feature.WorkBudget)
 }
 
 func (m *Machine) visitSession(s *session, t *task) {
@@ -83,38 +83,38 @@ func (m *Machine) visitSession(s *session, t *task) {
 	case kind == passNodeRestarted && s.Node == t.Subject:
 		m.disconnect(s, "the node was restarted")
 	case kind == passNodeDown && s.Node == t.Subject:
-		m.noteStranded(s)
+		s.noteStranded(&m.context)
 		m.disconnect(s, "node is down")
 	case kind == passFenceCancelled && s.attached():
 		m.disconnect(s, "the switchover to another cluster was cancelled")
 	case kind == passDisown && s.attached():
 		m.detach(s, crashed)
 	case kind == passVhostMoves && s.attached():
-		m.tellDetached(s, MovingReason(s.vhost.Name))
+		s.tellDetached(&m.context, MovingReason(s.vhost.Name))
 		m.detach(s, relocated)
 	case kind == passVhostDeleted:
-		m.tellDetached(s, "vhost '"+s.vhost.Name+"' is deleted")
+		s.tellDetached(&m.context, "vhost '"+s.vhost.Name+"' is deleted")
 		m.endSession(s, closed)
 	case kind == passShortenTimeout && s.vhost.Stopped == 0: // a move could miss the change, so startCopy repeats it
-		m.shortenTimeout(s, int64(t.Subject))
+		s.shortenTimeout(&m.context, int64(t.Subject))
 	case kind == passPromote:
 		m.promoteSession(s, t.Subject)
 	case kind == passRestartExpiry, kind == passFenceCancelled && s.exact():
-		m.restartExpiry(s)
+		s.restartExpiry(&m.context)
 	}
 }
 
 // disconnect detaches a session whose node cannot do so itself.
 func (m *Machine) disconnect(s *session, reason string) {
-	m.tellDetached(s, reason)
+	s.tellDetached(&m.context, reason)
 	m.detach(s, crashed)
 }
 
-func (m *Machine) tellDetached(s *session, reason string) {
+func (s *session) tellDetached(cx *context, reason string) {
 	if !s.attached() {
 		return
 	}
-	if e := m.emit(s, EffectDetached, 0); e != nil {
+	if e := s.emit(cx, EffectDetached, 0); e != nil {
 		e.Text = reason
 	}
 }
@@ -129,9 +129,9 @@ func (m *Machine) visitQueues(v *vhost, t *task) (done bool) {
 		m.steps += stepsVisit
 		switch t.Kind {
 		case passSpare:
-			m.spare(q)
+			q.spare(&m.context)
 		case passDoubt:
-			m.doubt(q)
+			q.doubt(&m.context)
 		default:
 			m.wake(q)
 		}
@@ -146,17 +146,17 @@ func (m *Machine) wake(q *queue) {
 	owed := q.consumers.has(func(c *consumer) bool { return c.Owed > 0 })
 	if m.inTask() {
 		if owed || q.stalled() {
-			m.leaveBehind(q)
+			q.leaveBehind(&m.context)
 		}
 		return
 	}
-	m.wait(q)
+	q.wait(&m.context)
 	if q.waiting || owed {
 		m.steps += stepsRow // serve may have to leave the queue to a Tick
 	}
 	for c := range q.consumers.all() {
 		if c.Owed > 0 {
-			m.awaitResend(c)
+			c.awaitResend(&m.context)
 		}
 	}
 }

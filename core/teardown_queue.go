@@ -73,7 +73,7 @@ func (m *Machine) cancelSlice(q *queue) (few bool) {
 			return false
 		}
 		c := q.consumers.newest()
-		m.tellCancelled(c)
+		c.tellCancelled(&m.context)
 		m.removeConsumer(c)
 		if q.Active == c.Number { // make the oldest consumer active: it is removed last, so this happens only once
 			q.Active = q.consumers.oldest().Number
@@ -121,7 +121,7 @@ func (m *Machine) dropNotesSlice(q *queue) (few bool) {
 		return true
 	}
 	m.clearQueue(q) // the queue's byte count and deadline depend on the notes of ready messages
-	m.dissolveGroups(q)
+	q.dissolveGroups(&m.context)
 	for q.notes.Len() > 0 && !m.sliceSpent() {
 		note := q.notes.Pop(&m.queuePool)
 		m.fingerprint -= noteHash(q, &note)

@@ -26,7 +26,7 @@ func (m *Machine) closeChannel(h *channel) {
 		m.stopChannel(h)
 		return
 	}
-	m.forget(h, m.awaitsWriter(h.session) && !h.Parked)
+	m.forget(h, h.session.awaitsWriter() && !h.Parked)
 }
 
 // failChannel rolls back a channel's transaction, removes its consumers and requeues its
@@ -37,7 +37,7 @@ func (m *Machine) failChannel(h *channel, how ending) {
 		m.stopChannel(h)
 		return
 	}
-	m.release(h, how, m.awaitsWriter(h.session))
+	m.release(h, how, h.session.awaitsWriter())
 	h.Dead = true
 }
 
@@ -50,7 +50,7 @@ func (m *Machine) stopChannel(h *channel) {
 	m.steps += len(h.consumers) * stepsVisit
 	for _, c := range h.consumers {
 		if c.queue.stream != nil && !c.Claim {
-			m.endReading(c)
+			c.endReading(&m.context)
 		}
 	}
 	h.Dead = true
@@ -63,7 +63,7 @@ func (m *Machine) failAnonymous(s *session) {
 		m.addTask(s.vhost, task{Kind: taskFailSession, Subject: s.ID}, nil)
 		return
 	}
-	m.closeChannels(s, closed, m.awaitsWriter(s))
+	m.closeChannels(s, closed, s.awaitsWriter())
 }
 
 // endSession removes a session with its channels and exclusive queues. If that exceeds the work
@@ -90,8 +90,8 @@ func (m *Machine) resumeSessionTask(s *session, t *task) (done bool) {
 	case taskGiveUp:
 		return !s.attached() || m.giveUpSlice(s, t)
 	case taskFailSession:
-		if done = m.emptyChannels(s, t.Ending, m.awaitsWriter(s)); done {
-			m.closeChannels(s, t.Ending, m.awaitsWriter(s))
+		if done = m.emptyChannels(s, t.Ending, s.awaitsWriter()); done {
+			m.closeChannels(s, t.Ending, s.awaitsWriter())
 		}
 	case taskEndSession:
 		if done = m.emptyChannels(s, t.Ending, false) && m.releaseQueues(s, t); done {
@@ -105,7 +105,7 @@ func (m *Machine) resumeSessionTask(s *session, t *task) (done bool) {
 }
 
 func (m *Machine) resumeChannelTask(h *channel, t *task) (done bool) {
-	switch keep := m.awaitsWriter(h.session) && !h.Parked; {
+	switch keep := h.session.awaitsWriter() && !h.Parked; {
 	case t.Kind == taskFindLate:
 		return h.Dead || m.findLate(h, t)
 	case !m.emptyChannel(h, t.Ending, keep):
@@ -166,7 +166,7 @@ func (h *channel) emptied(keep bool) bool {
 }
 
 // batchItems is the number of objects that a teardown may remove without checking its work budget.
-func (m *Machine) batchItems() int { return max(m.budget.slice/4/stepsItem, 1) }
+func (g *groupWide) batchItems() int { return max(g.budget.slice/4/stepsItem, 1) }
 
 // releaseQueues deletes a session's exclusive queues and unlinks it from its server-named ones. It
 // stops when the work budget is spent, and reports whether none is left.
@@ -180,7 +180,7 @@ func (m *Machine) releaseQueues(s *session, t *task) (done bool) {
 		m.dissolveQueue(q)
 		gone = append(gone, q)
 	}
-	m.unlistQueues(s.vhost, gone)
+	s.vhost.unlistQueues(&m.context, gone)
 	for len(s.exclusive) == 0 && len(s.generated) > 0 && !m.sliceSpent() {
 		m.unnamed(s.generated[len(s.generated)-1])
 	}

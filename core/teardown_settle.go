@@ -65,7 +65,7 @@ func (m *Machine) requeueWhere(h *channel, how ending, match func(*ledger.Record
 		case m.maySettle(v):
 			m.giveBack(h, tag, entry.Released)
 		default:
-			m.mark(h, tag, flagGathered, 0)
+			h.mark(&m.context, tag, flagGathered, 0)
 			later.requeue(h, tag)
 		}
 		m.steps += stepsVisit
@@ -104,7 +104,7 @@ func (m *Machine) dischargeSettlements(v *vhost, list []settledOn) {
 			continue
 		}
 		for tag := x.First; tag <= x.Last; tag++ {
-			m.mark(x.on, tag, flagGathered, 0)
+			x.on.mark(&m.context, tag, flagGathered, 0)
 		}
 		later.add(m, &entry.Modify{Settle: settlementOf(x.on, x.settled), Until: x.Until, Remarks: x.Remarks})
 	}

@@ -2,6 +2,7 @@ package core
 
 import (
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -45,17 +46,17 @@ type vhostDelays struct {
 	HoldEnds  int64 // in service time; 0 unless a deferred command has waited for overdue messages
 }
 
-func (d *vhostDelays) code(c *rowCoder) {
-	c.i64(&d.Downtime)
-	c.i64(&d.Stopped)
-	c.i64(&d.Lag)
-	c.i64(&d.LagCounted)
-	c.i64(&d.LagEnds)
-	c.u32(&d.WaitingClients)
-	c.i64(&d.WaitEnded)
-	c.boolean(&d.Alarmed)
-	c.i64(&d.BurstEnds)
-	c.i64(&d.HoldEnds)
+func (d *vhostDelays) code(c *codec.Coder) {
+	c.I64(&d.Downtime)
+	c.I64(&d.Stopped)
+	c.I64(&d.Lag)
+	c.I64(&d.LagCounted)
+	c.I64(&d.LagEnds)
+	c.U32(&d.WaitingClients)
+	c.I64(&d.WaitEnded)
+	c.Bool(&d.Alarmed)
+	c.I64(&d.BurstEnds)
+	c.I64(&d.HoldEnds)
 }
 
 // sessionDelays is the part of a session's row that measures delays.
@@ -65,10 +66,10 @@ type sessionDelays struct {
 	Renewed   int64 // the stamp at which the last wait ended, or the session's expiry was restarted
 }
 
-func (d *sessionDelays) code(c *rowCoder) {
-	c.i64(&d.Excused)
-	c.i64(&d.WaitBegan)
-	c.i64(&d.Renewed)
+func (d *sessionDelays) code(c *codec.Coder) {
+	c.I64(&d.Excused)
+	c.I64(&d.WaitBegan)
+	c.I64(&d.Renewed)
 }
 
 // WatchesStalls reports whether the group has applied an entry.WatchStalls.
@@ -83,8 +84,8 @@ func (m *Machine) applyWatchStalls(x *entry.WatchStalls) {
 	m.noteAlarms()
 	for _, v := range m.vhosts {
 		if x.Silence && !v.suspended() { // the node's clients can neither acknowledge nor declare
-			m.hinderUntil(v, m.header.Stamp+burstMillis)
-			m.expectBurst(v, m.header.Stamp)
+			v.hinderUntil(&m.context, m.header.Stamp+burstMillis)
+			v.expectBurst(&m.context, m.header.Stamp)
 		}
 	}
 }
@@ -127,7 +128,7 @@ func (m *Machine) noteDowntime(stamp int64) {
 	for _, v := range m.vhosts {
 		if v.Stopped == 0 { // noteSuspension counts the rest
 			v.Downtime += stamp - from
-			m.expectBurst(v, stamp)
+			v.expectBurst(&m.context, stamp)
 		}
 	}
 }
@@ -141,7 +142,7 @@ func (m *Machine) noteSuspension(v *vhost) {
 	case v.Stopped != 0:
 		v.Downtime += max(m.header.Stamp-v.Stopped, 0) // the stamp may be from another group
 		v.Stopped = 0
-		m.expectBurst(v, m.header.Stamp)
+		v.expectBurst(&m.context, m.header.Stamp)
 		m.noteAlarm(v)
 	default:
 		return
@@ -177,41 +178,41 @@ func (v *vhost) totalLag() int64 {
 
 // noteLag records that a vhost's messages are behind their schedule, and that their work continues
 // after a number of milliseconds.
-func (m *Machine) noteLag(v *vhost, millis int64) {
-	if m.has(feature.FairTimers) {
-		m.countLag(v)
-		v.LagEnds = max(v.LagEnds, m.header.Stamp+millis+stallMillis) // a later Tick counts as downtime
+func (v *vhost) noteLag(cx *context, millis int64) {
+	if cx.has(feature.FairTimers) {
+		v.countLag(cx)
+		v.LagEnds = max(v.LagEnds, cx.header.Stamp+millis+stallMillis) // a later Tick counts as downtime
 	}
 	if v.inBurst() || v.Alarmed {
-		m.expectBurst(v, m.header.Stamp+millis)
+		v.expectBurst(cx, cx.header.Stamp+millis)
 	}
 }
 
 // countLag must precede each change of what totalLag depends on.
-func (m *Machine) countLag(v *vhost) {
+func (v *vhost) countLag(cx *context) {
 	v.Lag = v.totalLag()
-	v.LagCounted = m.header.Stamp
-	m.touch(v)
+	v.LagCounted = cx.header.Stamp
+	cx.touch(v)
 }
 
 // hinderUntil records that a vhost's clients are hindered up to a stamp.
-func (m *Machine) hinderUntil(v *vhost, stamp int64) {
-	m.countLag(v)
+func (v *vhost) hinderUntil(cx *context, stamp int64) {
+	v.countLag(cx)
 	v.WaitEnded = max(v.WaitEnded, stamp)
 }
 
 // noteAlarm brings a vhost's Alarmed up to date.
 func (m *Machine) noteAlarm(v *vhost) {
 	if alarmed := m.shortOf(alarmMemory | alarmDisk); alarmed != v.Alarmed && !v.suspended() && m.has(feature.FairTimers) {
-		m.hinderUntil(v, m.header.Stamp)
+		v.hinderUntil(&m.context, m.header.Stamp)
 		v.Alarmed = alarmed
 	}
 }
 
 // noteStranded records that a session's node has fallen silent. Its client may not know that yet.
-func (m *Machine) noteStranded(s *session) {
-	if m.header.WatchesStalls && s.Draining != entry.PauseAll {
-		m.hinderUntil(s.vhost, m.header.Stamp+strandedMillis)
+func (s *session) noteStranded(cx *context) {
+	if cx.header.WatchesStalls && s.Draining != entry.PauseAll {
+		s.vhost.hinderUntil(cx, cx.header.Stamp+strandedMillis)
 	}
 }
 
@@ -225,9 +226,9 @@ func (m *Machine) applyWaiting(x *entry.Waiting) {
 	switch s := m.sessionOf(&x.Ref); {
 	case s == nil || !s.attached() || !m.has(feature.FairTimers):
 	case !x.On:
-		m.endWait(s)
+		s.endWait(&m.context)
 	case s.WaitBegan == 0:
-		m.countLag(s.vhost)
+		s.vhost.countLag(&m.context)
 		s.vhost.WaitingClients++
 		s.WaitBegan = max(m.header.Stamp, 1)
 		m.touch(s)
@@ -235,16 +236,16 @@ func (m *Machine) applyWaiting(x *entry.Waiting) {
 }
 
 // endWait ends the wait of a session's client, if there is one, and brings its timers up to date.
-func (m *Machine) endWait(s *session) {
-	m.excuseSession(s)
+func (s *session) endWait(cx *context) {
+	s.excuse(cx)
 	if s.WaitBegan == 0 {
 		return
 	}
-	m.hinderUntil(s.vhost, m.header.Stamp)
+	s.vhost.hinderUntil(cx, cx.header.Stamp)
 	s.vhost.WaitingClients--
-	m.postponeSession(s, m.header.Stamp-s.WaitBegan)
+	s.postpone(cx, cx.header.Stamp-s.WaitBegan)
 	s.WaitBegan = 0
-	s.Renewed = m.header.Stamp
+	s.Renewed = cx.header.Stamp
 }
 
 // waitsUntil returns 0 unless a session's commands are withheld by its node, or deferred. Otherwise it

@@ -3,6 +3,7 @@ package core
 import (
 	"slices"
 
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
@@ -12,54 +13,54 @@ import (
 
 // postponed moves the start of a timer by a delay. The result is not in the future, because the timer may
 // have started during that delay. A start of 0 means that the timer does not run.
-func (m *Machine) postponed(start, delay int64) int64 {
+func (g *groupWide) postponed(start, delay int64) int64 {
 	if start == 0 {
 		return 0
 	}
-	return max(start, min(start+delay, m.header.Stamp))
+	return max(start, min(start+delay, g.header.Stamp))
 }
 
 func (s *session) unexcused() int64 { return s.vhost.Downtime - s.Excused }
 
-// excuseSession takes the downtime off the timers of a session, its channels and its will. It must also
+// excuse takes the downtime off the timers of a session, its channels and its will. It must also
 // precede the start of such a timer, which would otherwise gain the downtime from before its start.
-func (m *Machine) excuseSession(s *session) {
+func (s *session) excuse(cx *context) {
 	if delay := s.unexcused(); delay > 0 && s.vhost.Stopped == 0 {
 		s.Excused = s.vhost.Downtime
-		m.postponeSession(s, delay)
+		s.postpone(cx, delay)
 	}
 }
 
-func (m *Machine) postponeSession(s *session, delay int64) {
-	m.touch(s)
-	s.Left = m.postponed(s.Left, delay)
+func (s *session) postpone(cx *context, delay int64) {
+	cx.touch(s)
+	s.Left = cx.postponed(s.Left, delay)
 	if s.Adopt != 0 {
-		s.Adopt = min(s.Adopt+delay, m.header.Stamp+adoptWait)
+		s.Adopt = min(s.Adopt+delay, cx.header.Stamp+adoptWait)
 	}
 	if t := s.transcript; t != nil && t.BacklogEnd != 0 {
 		t.BacklogEnd += delay
-		m.touch(t)
+		cx.touch(t)
 	}
 	if w := s.will(); w != nil && w.Due != 0 {
-		w.Due = min(w.Due+delay, m.header.Stamp+int64(w.Will.Delay)*1000)
-		m.touch(w)
+		w.Due = min(w.Due+delay, cx.header.Stamp+int64(w.Will.Delay)*1000)
+		cx.touch(w)
 	}
 	for _, h := range s.channels {
-		m.steps += stepsVisit + len(h.Runs)
+		cx.steps += stepsVisit + len(h.Runs)
 		if h.flight.Len() == 0 {
 			continue
 		}
 		for i := range h.Runs {
-			h.Runs[i].Stamp = m.postponed(h.Runs[i].Stamp, delay)
+			h.Runs[i].Stamp = cx.postponed(h.Runs[i].Stamp, delay)
 		}
-		m.touch(h)
+		cx.touch(h)
 	}
 }
 
-// excuseDueSession also keeps a session's timer from overtaking the resume or the consumer that waits.
-func (m *Machine) excuseDueSession(s *session) {
-	m.excuseSession(s)
-	m.excuseSubscriber(s)
+// excuseIfDue also keeps a session's timer from overtaking the resume or the consumer that waits.
+func (s *session) excuseIfDue(cx *context) {
+	s.excuse(cx)
+	s.excuseSubscriber(cx)
 	until := s.waitsUntil()
 	if until == 0 {
 		return
@@ -70,57 +71,57 @@ func (m *Machine) excuseDueSession(s *session) {
 	if s.Adopt != 0 {
 		s.Adopt = max(s.Adopt, until)
 	}
-	m.touch(s)
+	cx.touch(s)
 }
 
 // startExpiry starts the countdown to the end of a detached session.
-func (m *Machine) startExpiry(s *session, start int64) {
+func (s *session) startExpiry(start int64) {
 	s.Left = start
 	s.ExcusedLag = uint32(s.vhost.totalLag())
 }
 
 // excuseSubscriber stops the expiry of a subscriber session while its vhost is hindered, because an alarm can
 // refuse its client. Other sessions can always resume, and hold deliveries that other consumers need.
-func (m *Machine) excuseSubscriber(s *session) {
+func (s *session) excuseSubscriber(cx *context) {
 	v := s.vhost
 	if s.subscriber == nil || s.Left == 0 || s.Expiry == 0 || !v.hinderedSince(s.Left) {
 		return
 	}
 	for _, q := range s.exclusive {
-		m.noteOverstay(q)
+		q.noteOverstay(cx)
 	}
 	if slices.ContainsFunc(s.exclusive, (*queue).prolongsAlarm) {
 		return
 	}
-	start := m.postponed(s.Left, int64(uint32(v.totalLag())-s.ExcusedLag))
+	start := cx.postponed(s.Left, int64(uint32(v.totalLag())-s.ExcusedLag))
 	if wait := int64(s.Expiry) * 1000; v.hindered() {
-		start = max(start, m.header.Stamp+checkInterval(wait)-wait)
+		start = max(start, cx.header.Stamp+checkInterval(wait)-wait)
 	}
-	m.startExpiry(s, start)
-	m.touch(s)
+	s.startExpiry(start)
+	cx.touch(s)
 }
 
 // excuseWill postpones a delayed will together with its session. The will of an ended session is final.
-func (m *Machine) excuseWill(w *storedMessage) {
-	s := w.vhost.byKey[sessionKey{w.Principal, w.Name}]
-	if s == nil || w.Will.Delay == 0 {
+func (x *storedMessage) excuseWill(cx *context) {
+	s := x.vhost.byKey[sessionKey{x.Principal, x.Name}]
+	if s == nil || x.Will.Delay == 0 {
 		return
 	}
-	m.excuseSession(s)
-	if until := s.waitsUntil(); until > w.Due {
-		w.Due = until
-		m.touch(w)
+	s.excuse(cx)
+	if until := s.waitsUntil(); until > x.Due {
+		x.Due = until
+		cx.touch(x)
 	}
 }
 
-// excuseWindow keeps deduplication ids for as long as their client may have been unable to resend.
-func (m *Machine) excuseWindow(w *window) {
+// excuse keeps deduplication ids for as long as their client may have been unable to resend.
+func (w *window) excuse(cx *context) {
 	s := w.session
-	start := m.postponed(w.Stamp+w.Extension, s.vhost.Downtime-w.Excused)
+	start := cx.postponed(w.Stamp+w.Extension, s.vhost.Downtime-w.Excused)
 	if extension := max(start, s.Renewed, s.waitsUntil()) - w.Stamp; extension != w.Extension {
 		w.Extension = extension
 		w.Excused = s.vhost.Downtime
-		m.touch(w)
+		cx.touch(w)
 	}
 }
 
@@ -131,10 +132,10 @@ type queueDelays struct {
 	Slack      *queueSlack // nil until the queue needs it
 }
 
-func (d *queueDelays) code(c *rowCoder) {
-	c.i64(&d.Excused)
-	c.i64(&d.ExcusedLag)
-	if c.tail(d.slack() != queueSlack{}) {
+func (d *queueDelays) code(c *codec.Coder) {
+	c.I64(&d.Excused)
+	c.I64(&d.ExcusedLag)
+	if c.Tail(d.slack() != queueSlack{}) {
 		allocated(&d.Slack).code(c)
 	}
 }
@@ -147,50 +148,50 @@ func (d *queueDelays) slack() queueSlack {
 }
 
 // countDownFrom sets the start of the countdown to an unused queue's deletion.
-func (m *Machine) countDownFrom(q *queue, start int64) {
+func (q *queue) countDownFrom(cx *context, start int64) {
 	q.Used = start
 	q.Excused = q.vhost.Downtime
 	q.ExcusedLag = q.vhost.totalLag()
-	m.touch(q)
+	cx.touch(q)
 }
 
-// excuseQueue postpones the deletion of a queue whose countdown has ended, as far as the broker may be the
+// excuse postpones the deletion of a queue whose countdown has ended, as far as the broker may be the
 // cause. The state machine cannot see which queues a hindered client needs, so it keeps all that do no harm.
-func (m *Machine) excuseQueue(q *queue) {
-	v, now, wait := q.vhost, m.header.Stamp, q.unusedFor()
+func (q *queue) excuse(cx *context) {
+	v, now, wait := q.vhost, cx.header.Stamp, q.unusedFor()
 	delay := v.Downtime - q.Excused
 	commandsWait := len(v.deferred) > 0 && v.deferred[0] != teardownLine
-	m.noteOverstay(q)
+	q.noteOverstay(cx)
 	if q.prolongsAlarm() && !commandsWait { // ExcusedLag stays, in case the alarm ends within graceMillis
-		q.Used = m.postponed(q.Used, delay)
+		q.Used = cx.postponed(q.Used, delay)
 		q.Excused = v.Downtime
-		m.touch(q)
+		cx.touch(q)
 		return
 	}
 	if v.hinderedSince(q.Used) || (q.passesOn() && v.LagEnds > q.Used) {
 		delay += v.totalLag() - q.ExcusedLag
 	}
-	start := m.postponed(q.Used, delay)
+	start := cx.postponed(q.Used, delay)
 	if v.hindered() || commandsWait || (q.passesOn() && now < v.LagEnds) { // late messages may be on their way
 		start = max(start, now+checkInterval(wait)-wait)
 	}
-	m.countDownFrom(q, start)
+	q.countDownFrom(cx, start)
 }
 
 // passesOn reports whether a queue may be a stage of a delay or a retry, whose messages leave by themselves.
 func (q *queue) passesOn() bool {
-	if !q.set.deadLetters || q.trims {
-		return q.set.deadLetters
+	if !q.set.DeadLetters || q.trims {
+		return q.set.DeadLetters
 	}
-	return q.set.ttl < q.unusedFor() && (q.ready.len() == 0 || q.notes.Len() > 0)
+	return q.set.TTL < q.unusedFor() && (q.ready.Len() == 0 || q.notes.Len() > 0)
 }
 
 // nextOwedLetter returns when an expired queue can make the next dead letter that must precede its
 // deletion, or 0 if it owes none. A stall between two checks goes unnoticed, but can separate a delay queue's
 // declaration from its message. So the queue also owes the messages that expire up to that much too late.
 // The limit is fixed, or steady publishes would keep an abandoned queue for ever.
-func (m *Machine) nextOwedLetter(q *queue) (at int64) {
-	if !q.set.deadLetters {
+func (q *queue) nextOwedLetter() (at int64) {
+	if !q.set.DeadLetters {
 		return 0
 	}
 	if q.trims && q.over() {
@@ -198,10 +199,10 @@ func (m *Machine) nextOwedLetter(q *queue) (at int64) {
 	}
 	wait := q.unusedFor()
 	limit := q.Used + wait
-	if m.header.WatchesStalls {
+	if q.vhost.header.WatchesStalls {
 		limit += min(checkInterval(wait)+stallMillis, wait/4)
 	}
-	q.ready.heads(func(r ready.Ref) {
+	q.ready.Heads(func(r ready.Ref) {
 		if expires := q.expiresAt(&r); expires != 0 && expires <= limit {
 			limit = expires
 			at = max(expires, q.LettersResume)
@@ -213,14 +214,14 @@ func (m *Machine) nextOwedLetter(q *queue) (at int64) {
 // keepForLetters reports whether an expired queue must stay for its dead letters, and then makes those that are due.
 func (m *Machine) keepForLetters(q *queue) bool {
 	now := m.header.Stamp
-	switch at := m.nextOwedLetter(q); {
+	switch at := q.nextOwedLetter(); {
 	case at > now:
 		m.setNextTurn(q, min(at, now+shortCheckMillis))
 	case at != 0:
 		m.dropDue(q)
 	case q.unread > 0:
 		m.setNextTurn(q, now+readsMillis)
-	case q.set.deadNoLoss && q.droppable() > 0: // they wait for room in their destination
+	case q.set.DeadNoLoss && q.droppable() > 0: // they wait for room in their destination
 		m.setNextTurn(q, now+shortCheckMillis)
 	default:
 		return false

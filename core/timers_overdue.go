@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/annotation"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -22,8 +23,8 @@ const (
 
 // overdueLane returns a lane whose first message should have been dead-lettered by now, or nil.
 func (q *queue) overdueLane() *ready.List {
-	for i := 0; q.notes.Len() > 0 && i <= len(q.ready.more); i++ {
-		lane := q.ready.lane(i)
+	for i := 0; q.notes.Len() > 0 && i < q.ready.Count(); i++ {
+		lane := q.ready.Lane(i)
 		if lane.Len() == 0 {
 			continue
 		}
@@ -37,7 +38,7 @@ func (q *queue) overdueLane() *ready.List {
 
 // owesLetters reports whether a queue has expired or overflowing messages that it has yet to dead-letter.
 func (q *queue) owesLetters() bool {
-	if !q.set.deadLetters || q.vhost.Deleted || !q.vhost.has(feature.FairTimers) {
+	if !q.set.DeadLetters || q.vhost.Deleted || !q.vhost.has(feature.FairTimers) {
 		return false
 	}
 	return q.overdueLane() != nil || (q.trims && q.over())
@@ -50,12 +51,12 @@ func (m *Machine) sendOwedLetters(q *queue) (done bool) {
 			return false
 		}
 		var r ready.Ref
-		why := reasonExpired
+		why := annotation.Expired
 		if lane := q.overdueLane(); lane != nil {
-			r = m.takeFrom(q, lane)
+			r = q.takeFrom(&m.context, lane)
 		} else {
-			r = m.takeOldestOwn(q)
-			why = reasonMaxLength
+			r = q.takeOldestOwn(&m.context)
+			why = annotation.MaxLength
 		}
 		if m.shortOf(alarmMemory | alarmDisk) {
 			m.leaveLetter(q, &r, why)
@@ -68,10 +69,10 @@ func (m *Machine) sendOwedLetters(q *queue) (done bool) {
 
 // leaveLetter turns a message into a dead letter that waits outside its queue. Published at once, the copies
 // of such letters could exhaust the memory during an alarm.
-func (m *Machine) leaveLetter(q *queue, r *ready.Ref, why reason) {
+func (m *Machine) leaveLetter(q *queue, r *ready.Ref, why annotation.Reason) {
 	m.noteDeath(q, r, why)
-	x := m.letterOf(q, r, why)
-	m.dropNote(q, r)
+	x := q.letterOf(&m.context, r, why)
+	q.dropNote(&m.context, r)
 	x.Flags &^= flagNoted
 	x.Queue = endedQueue
 	x.Until = x.Died
@@ -85,7 +86,7 @@ func (m *Machine) paceLeftLetters(x *delayed) {
 	const millis = 10
 	if v := x.vhost; x.Queue == endedQueue && v.Alarmed && v.toRead >= few {
 		v.DelaysResume = max(v.DelaysResume, m.header.Stamp+millis)
-		m.noteLag(v, millis)
+		v.noteLag(&m.context, millis)
 		m.representDelays(v)
 	}
 }
@@ -98,16 +99,16 @@ var endsRoutes = [256]bool{
 
 // holdForOverdue reports whether an encoded command must wait for a vhost's overdue messages, and starts
 // the time limit of that wait.
-func (m *Machine) holdForOverdue(v *vhost, command []byte) bool {
-	if !m.header.WatchesStalls || !endsRoutes[command[0]] || v.deadLettering+v.delayed.len() == 0 {
+func (v *vhost) holdForOverdue(cx *context, command []byte) bool {
+	if !cx.header.WatchesStalls || !endsRoutes[command[0]] || v.deadLettering+v.delayed.len() == 0 {
 		return false
 	}
-	if (!m.isDue(&v.timers.first) && v.toRead == 0) || !v.gainsByWaiting(command) {
+	if (!cx.isDue(&v.timers.Proxy) && v.toRead == 0) || !v.gainsByWaiting(command) {
 		return false
 	}
 	if v.HoldEnds == 0 {
 		v.HoldEnds = v.serviceTime() + holdMillis
-		m.touch(v)
+		cx.touch(v)
 	}
 	return v.holdsCommands()
 }
@@ -143,14 +144,14 @@ func (v *vhost) listHeld(x *deferredCommand) {
 
 // keepWaiting reports whether the first command of a line must wait for overdue messages, or for a command
 // that does. It adds its work to steps.
-func (m *Machine) keepWaiting(x *deferredCommand, steps *int) bool {
+func (x *deferredCommand) keepWaiting(cx *context, steps *int) bool {
 	v := x.vhost
-	if m.holdForOverdue(v, x.Command) {
+	if v.holdForOverdue(cx, x.Command) {
 		*steps += stepsVisit
 		if !x.Held {
 			x.Held = true
 			v.listHeld(x)
-			m.touch(x)
+			cx.touch(x)
 		}
 		return true
 	}

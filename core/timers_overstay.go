@@ -24,30 +24,30 @@ func (o *overstays) replace(before, after uint64) {
 }
 
 // noteOverstay records the bytes that a queue keeps during an alarm, although it or its session has expired.
-func (m *Machine) noteOverstay(q *queue) {
+func (q *queue) noteOverstay(cx *context) {
 	bytes := uint64(0)
 	if q.vhost.Alarmed && !q.isStage() {
-		bytes = overstayQueueBytes + uint64(q.ready.len())*overstayMessageBytes + q.bytes
+		bytes = overstayQueueBytes + uint64(q.ready.Len())*overstayMessageBytes + q.bytes
 	}
-	m.setOverstay(q, bytes)
+	q.setOverstay(cx, bytes)
 }
 
-func (m *Machine) setOverstay(q *queue, bytes uint64) {
+func (q *queue) setOverstay(cx *context, bytes uint64) {
 	if before := q.slack().Overstay; bytes != before {
 		q.vhost.overstays.replace(before, bytes)
 		allocated(&q.Slack).Overstay = bytes
-		m.touch(q)
+		cx.touch(q)
 	}
 }
 
 // endOverstays records that a session's client has returned to its queues.
-func (m *Machine) endOverstays(s *session) {
+func (s *session) endOverstays(cx *context) {
 	if s.vhost.overstays.queues == 0 {
 		return
 	}
-	m.steps += len(s.exclusive) * stepsVisit
+	cx.steps += len(s.exclusive) * stepsVisit
 	for _, q := range s.exclusive {
-		m.setOverstay(q, 0)
+		q.setOverstay(cx, 0)
 	}
 }
 
@@ -55,7 +55,7 @@ func (m *Machine) endOverstays(s *session) {
 // larger ones go first, so that they do not take the small mailbox of a blocked client with them.
 func (q *queue) prolongsAlarm() bool {
 	all := q.vhost.overstays
-	large := q.ready.len() >= overstayMessages || q.bytes >= overstayBytes
+	large := q.ready.Len() >= overstayMessages || q.bytes >= overstayBytes
 	largeTogether := all.bytes >= overstayBytes && 2*q.slack().Overstay >= all.bytes/all.queues
 	return q.vhost.Alarmed && (large || largeTogether) && !q.isStage()
 }
@@ -63,11 +63,11 @@ func (q *queue) prolongsAlarm() bool {
 // isStage reports whether an unused queue looks like a stage of a delay, whose messages leave by themselves.
 func (q *queue) isStage() bool {
 	wait := q.unusedFor()
-	if !q.set.deadLetters || q.set.ttl > wait {
+	if !q.set.DeadLetters || q.set.TTL > wait {
 		return false
 	}
-	stage := q.ready.len() == 0 && q.set.ttl != none // a blocked client may be about to publish to it
-	q.ready.heads(func(r ready.Ref) {
+	stage := q.ready.Len() == 0 && q.set.TTL != none // a blocked client may be about to publish to it
+	q.ready.Heads(func(r ready.Ref) {
 		at := q.expiresAt(&r)
 		stage = stage || (at != 0 && at <= q.vhost.header.Stamp+wait)
 	})

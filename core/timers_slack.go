@@ -1,6 +1,11 @@
 package core
 
-import "cmp"
+import (
+	"cmp"
+
+	"github.com/understudy-mq/understudy/core/internal/annotation"
+	"github.com/understudy-mq/understudy/core/internal/codec"
+)
 
 // After a delay, dead letters and delayed messages arrive in a burst, which a consumer would have kept up with
 // if they had been on time. So they do not count toward their destination's length limits while it drains.
@@ -31,32 +36,32 @@ type queueSlack struct {
 	Restored        restoredBacklog
 }
 
-func (s *queueSlack) code(c *rowCoder) {
-	c.u64(&s.Messages)
-	c.u64(&s.Bytes)
-	c.i64(&s.Ends)
-	c.u64(&s.LastLate)
-	c.u64(&s.Shortest)
-	c.i64(&s.AwaitsUntil)
+func (s *queueSlack) code(c *codec.Coder) {
+	c.U64(&s.Messages)
+	c.U64(&s.Bytes)
+	c.I64(&s.Ends)
+	c.U64(&s.LastLate)
+	c.U64(&s.Shortest)
+	c.I64(&s.AwaitsUntil)
 	restored := s.Restored != restoredBacklog{}
-	if c.tail(s.Overstay != 0 || restored) {
-		c.u64(&s.Overstay)
+	if c.Tail(s.Overstay != 0 || restored) {
+		c.U64(&s.Overstay)
 	}
-	if c.tail(restored) {
-		c.u64(&s.Restored.Last)
-		c.u64(&s.Restored.Messages)
-		c.u64(&s.Restored.Bytes)
+	if c.Tail(restored) {
+		c.U64(&s.Restored.Last)
+		c.U64(&s.Restored.Messages)
+		c.U64(&s.Restored.Bytes)
 	}
-	if c.tail(s.Restored.Bound) {
-		c.boolean(&s.Restored.Bound)
+	if c.Tail(s.Restored.Bound) {
+		c.Bool(&s.Restored.Bound)
 	}
 }
 
 // expectBurst records that a vhost's overdue messages begin to move at a stamp.
-func (m *Machine) expectBurst(v *vhost, stamp int64) {
-	if m.header.WatchesStalls {
+func (v *vhost) expectBurst(cx *context, stamp int64) {
+	if cx.header.WatchesStalls {
 		v.BurstEnds = max(v.BurstEnds, stamp+burstMillis)
-		m.touch(v)
+		cx.touch(v)
 	}
 }
 
@@ -65,7 +70,7 @@ func (v *vhost) inBurst() bool { return v.header.Stamp < v.BurstEnds }
 // allowsSlack reports whether a queue may have so much slack.
 func (q *queue) allowsSlack(messages, bytes uint64) bool {
 	v := q.vhost
-	if q.stream != nil || q.set.maxLength == 0 || q.set.maxBytes == 0 {
+	if q.stream != nil || q.set.MaxLength == 0 || q.set.MaxBytes == 0 {
 		return false
 	}
 	small := messages < alarmSlackMessages && bytes < alarmSlackBytes
@@ -75,22 +80,22 @@ func (q *queue) allowsSlack(messages, bytes uint64) bool {
 // usesSlack reports whether only its slack keeps a queue within its limits.
 func (q *queue) usesSlack() bool {
 	s := q.slack()
-	tooLong := q.set.maxLength != none && q.excess()+int64(s.Messages) > 0
-	tooLarge := q.set.maxBytes != none && q.bodies > uint64(q.set.maxBytes)
+	tooLong := q.set.MaxLength != none && q.excess()+int64(s.Messages) > 0
+	tooLarge := q.set.MaxBytes != none && q.bodies > uint64(q.set.MaxBytes)
 	return s.Messages > 0 && (tooLong || tooLarge) && !q.over()
 }
 
 // awaitConsumers marks the queues of a session whose connection ends through the broker's fault.
-func (m *Machine) awaitConsumers(s *session) {
-	if !m.header.WatchesStalls {
+func (s *session) awaitConsumers(cx *context) {
+	if !cx.header.WatchesStalls {
 		return
 	}
 	for _, h := range s.channels {
-		m.steps += len(h.consumers) * stepsVisit
+		cx.steps += len(h.consumers) * stepsVisit
 		for _, c := range h.consumers {
 			if q := c.queue; q.Owner == 0 && (q.trims || q.rejects()) {
 				allocated(&q.Slack).AwaitsUntil = s.vhost.serviceTime() + returnMillis
-				m.touch(q)
+				cx.touch(q)
 			}
 		}
 	}
@@ -110,7 +115,7 @@ func (m *Machine) keepsConsumersAway(q *queue) bool {
 // excuseOverflow turns the messages of an overflowing queue into slack, if the broker keeps its consumers away.
 func (m *Machine) excuseOverflow(q *queue) {
 	if length := uint64(q.ownReady()); q.over() && m.keepsConsumersAway(q) && q.allowsSlack(length, q.bodies) {
-		m.setSlack(q, length, q.bodies, length)
+		q.setSlack(&m.context, length, q.bodies, length)
 	}
 }
 
@@ -125,7 +130,7 @@ func (m *Machine) excusesArrivals(q *queue, late bool) bool {
 		return true
 	case q.consumers.len() > 0:
 		return late || v.inBurst() || v.WaitingClients > 0
-	case q.trims && q.set.maxLength == 1 && q.Turns == 0: // a reader of the last value must not get an older one
+	case q.trims && q.set.MaxLength == 1 && q.Turns == 0: // a reader of the last value must not get an older one
 		return false
 	}
 	return late || v.inBurst()
@@ -146,7 +151,7 @@ func (v *vhost) wasLate(x *delayedRow) bool {
 	if from == nil {
 		return x.Queue == endedQueue
 	}
-	return reason(x.Reason) == reasonExpired && x.Number <= from.slack().LastLate
+	return annotation.Reason(x.Reason) == annotation.Expired && x.Number <= from.slack().LastLate
 }
 
 // makeRoom reports whether all queues in routes take a message whose delay has ended, and adds slack if it is late.
@@ -156,35 +161,35 @@ func (m *Machine) makeRoom(v *vhost, routes []uint32, number, body uint64, late 
 	}
 	for _, id := range routes {
 		if q := v.queueByID(id); m.excusesArrivals(q, late) {
-			m.addSlack(q, number, body)
+			q.addSlack(&m.context, number, body)
 		}
 	}
 	return true
 }
 
 // addSlack makes room for a late message that is about to enter a queue.
-func (m *Machine) addSlack(q *queue, number, body uint64) {
-	if q.set.deadLetters {
+func (q *queue) addSlack(cx *context, number, body uint64) {
+	if q.set.DeadLetters {
 		s := allocated(&q.Slack)
 		s.LastLate = max(s.LastLate, number)
 	}
 	if q.trims || q.rejects() {
-		m.setSlack(q, q.slack().Messages+1, q.slack().Bytes+body, uint64(q.ownReady())+1)
+		q.setSlack(cx, q.slack().Messages+1, q.slack().Bytes+body, uint64(q.ownReady())+1)
 	}
-	m.touch(q)
+	cx.touch(q)
 }
 
-func (m *Machine) setSlack(q *queue, messages, bytes, length uint64) {
+func (q *queue) setSlack(cx *context, messages, bytes, length uint64) {
 	s := allocated(&q.Slack)
 	s.Messages = messages
 	s.Bytes = bytes
 	s.Shortest = length
-	s.Ends = cmp.Or(s.Ends, m.header.Stamp+slackMillis) // or frequent stalls would lift an unread queue's limit for ever
-	m.touch(q)
+	s.Ends = cmp.Or(s.Ends, cx.header.Stamp+slackMillis) // or frequent stalls would lift an unread queue's limit for ever
+	cx.touch(q)
 }
 
 // shrinkSlack follows the removal of ready messages from a queue that has slack.
-func (m *Machine) shrinkSlack(q *queue) {
+func (q *queue) shrinkSlack() {
 	s, left := q.Slack, uint64(q.ownReady())
 	s.Bytes = min(s.Bytes, q.bodies)
 	s.Messages = min(s.Messages, left)
@@ -193,7 +198,7 @@ func (m *Machine) shrinkSlack(q *queue) {
 		q.dropSlack()
 	case left < s.Shortest && q.allowsSlack(s.Messages, s.Bytes):
 		s.Shortest = left
-		s.Ends = m.header.Stamp + slackMillis
+		s.Ends = q.vhost.header.Stamp + slackMillis
 	}
 }
 

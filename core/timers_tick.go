@@ -38,14 +38,14 @@ func (m *Machine) runTimers(returns, others *timers, held bool) {
 	m.serve()
 	for o := m.nextDue(others, held); o != nil; o = m.nextDue(others, held) {
 		m.begin()
-		at := o.timing().at
+		at := o.timing().At
 		if o.home().inBurst() {
-			m.horizon = others.second()
+			m.horizon = others.Second()
 		}
 		o.due(m)
 		m.serve()
 		m.schedule(o)
-		if keepsPlace := m.horizon != 0 && o.timing().at > at && !m.turnSpent(); !keepsPlace {
+		if keepsPlace := m.horizon != 0 && o.timing().At > at && !m.turnSpent(); !keepsPlace {
 			m.yield(o)
 		}
 		m.horizon = 0
@@ -55,12 +55,12 @@ func (m *Machine) runTimers(returns, others *timers, held bool) {
 // nextDue returns the next due object of a heap. It returns nil if there is none, if the work budget
 // is spent, or if the timers are held.
 func (m *Machine) nextDue(h *timers, held bool) timed {
-	due := len(h.heap) > 0 && h.heap[0].at <= m.header.Stamp
+	due := h.Len() > 0 && h.Earliest().At <= m.header.Stamp
 	if !due || m.turnSpent() || held {
 		return nil
 	}
 	m.dueLeft--
-	return h.heap[0].owner
+	return h.Earliest().Owner
 }
 
 func (m *Machine) turnSpent() bool { return m.dueLeft <= 0 || m.sliceSpent() || m.commandSpent() }
@@ -110,10 +110,10 @@ func (m *Machine) takeTurn(v *vhost, share allowance) (used allowance) {
 	m.dueLeft = share.dues
 	m.clearLeft = share.clears
 	made := v.Messages + v.Delayed
-	m.runTimers(&v.returns.timers, &v.timers.timers, v.holdsTimers())
+	m.runTimers(&v.returns.Heap, &v.timers.Heap, v.holdsTimers())
 	// Only a turn that has moved messages counts. Otherwise queues that expire together would postpone each other for ever.
-	if v.Messages+v.Delayed != made && m.isDue(&v.timers.first) {
-		m.noteLag(v, 0)
+	if v.Messages+v.Delayed != made && m.isDue(&v.timers.Proxy) {
+		v.noteLag(&m.context, 0)
 	}
 	if _, draining := searchVhost(m.draining, v.Vhost); draining {
 		m.drainVhost(v)
@@ -128,9 +128,9 @@ func (m *Machine) takeTurn(v *vhost, share allowance) (used allowance) {
 // dueVhosts returns the vhosts that have due timers or memory to free, by number.
 func (m *Machine) dueVhosts() []*vhost {
 	vhosts := slices.Clone(m.draining)
-	add := func(t *timer) { vhosts = append(vhosts, t.owner.home()) }
-	m.returns.eachDue(0, m.header.Stamp, add)
-	m.timers.eachDue(0, m.header.Stamp, add)
+	add := func(t *timer) { vhosts = append(vhosts, t.Owner.home()) }
+	m.returns.EachDue(m.header.Stamp, add)
+	m.timers.EachDue(m.header.Stamp, add)
 	slices.SortFunc(vhosts, func(a, b *vhost) int { return cmp.Compare(a.Vhost, b.Vhost) })
 	return slices.Compact(vhosts)
 }

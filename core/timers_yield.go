@@ -22,21 +22,21 @@ func (m *Machine) yield(o timed) {
 	}
 }
 
-func (m *Machine) isDue(t *timer) bool { return t.at != 0 && t.at <= m.header.Stamp }
+func (g *groupWide) isDue(t *timer) bool { return t.At != 0 && t.At <= g.header.Stamp }
 
 func (m *Machine) yieldQueue(q *queue) {
 	switch {
 	case !m.isDue(&q.timer):
 	case m.awaitsReads(q):
 		m.setNextTurn(q, m.header.Stamp+readsMillis)
-		m.noteLag(q.vhost, readsMillis)
+		q.vhost.noteLag(&m.context, readsMillis)
 	default:
 		m.setNextTurn(q, m.header.Stamp)
 	}
 }
 
 func (m *Machine) yieldDelays(v *vhost) {
-	if m.turnSpent() && m.isDue(&v.delays.first) {
+	if m.turnSpent() && m.isDue(&v.delays.Proxy) {
 		v.DelaysResume = m.header.Stamp
 		m.touch(v)
 		m.representDelays(v)

@@ -4,7 +4,9 @@ import (
 	"cmp"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -85,9 +87,9 @@ type tracing struct {
 	Origin uint64 // as in Step; 0 means the message's own number
 }
 
-func (x *tracing) code(c *rowCoder) {
-	c.str(&x.Trace)
-	c.u64(&x.Origin)
+func (x *tracing) code(c *codec.Coder) {
+	c.Text(&x.Trace)
+	c.U64(&x.Origin)
 }
 
 // heldBack is set in Step.Origin for a message that waits at a delayed exchange. Such a message has
@@ -99,8 +101,8 @@ func (v *vhost) nextDelay() uint64 { return heldBack | v.Delayed + 1 }
 
 // tracingOf returns a publish's trace context, or nil if it is too long or the group lacks
 // feature.Tracing.
-func (m *Machine) tracingOf(v *vhost, x *entry.Publish, held bool) *tracing {
-	if !m.has(feature.Tracing) || len(x.Trace) > entry.TraceBytesMax {
+func (v *vhost) tracingOf(x *entry.Publish, held bool) *tracing {
+	if !v.has(feature.Tracing) || len(x.Trace) > entry.TraceBytesMax {
 		return nil
 	}
 	t := &tracing{Trace: string(x.Trace)}
@@ -133,23 +135,18 @@ type traced struct {
 	vhost *vhost
 }
 
-func (t *traced) key(dst []byte) []byte { return keyOf(dst, tableTraced, t.Order) }
+func (t *traced) key(dst []byte) []byte { return codec.Key(dst, tableTraced, t.Order) }
 
-func (t *tracedRow) code(c *rowCoder) {
-	c.u64(&t.Order)
-	c.u32(&t.Vhost)
-	c.u64(&t.Number)
-	c.u32(&t.Refs)
-	c.u64(&t.Origin)
-	c.str(&t.Trace)
-	n := uint64(len(t.Attempts))
-	c.count(&n)
-	if !c.encoding && n > 0 {
-		t.Attempts = make([]attempts, n)
-	}
-	for i := range t.Attempts {
-		c.u32(&t.Attempts[i].Queue)
-		c.u32(&t.Attempts[i].Count)
+func (t *tracedRow) code(c *codec.Coder) {
+	c.U64(&t.Order)
+	c.U32(&t.Vhost)
+	c.U64(&t.Number)
+	c.U32(&t.Refs)
+	c.U64(&t.Origin)
+	c.Text(&t.Trace)
+	for i := range codec.Len(c, &t.Attempts) {
+		c.U32(&t.Attempts[i].Queue)
+		c.U32(&t.Attempts[i].Count)
 	}
 }
 
@@ -239,7 +236,7 @@ func (m *Machine) lose(t *traced) {
 	m.touch(t)
 }
 
-func (m *Machine) loadTraced(c *rowCoder) {
+func (m *Machine) loadTraced(c *codec.Coder) {
 	t := &traced{meta: meta{stored: true}}
 	t.code(c)
 	if v := m.vhostOf(c, t.Vhost); v != nil {
@@ -249,25 +246,25 @@ func (m *Machine) loadTraced(c *rowCoder) {
 
 // tell adds a trace step for a node to report. It returns nil if that node's effects are not
 // collected, or there are too many steps.
-func (m *Machine) tell(node uint64, x Step) *Step {
-	if !m.fx.collects(node) {
+func (cx *context) tell(node uint64, x Step) *Step {
+	if !cx.fx.collects(node) {
 		return nil
 	}
 	x.Node = node
-	return m.addStep(m.fx, x)
+	return cx.addStep(cx.fx, x)
 }
 
 // addStep appends a trace step to fx, or returns nil if there are too many.
-func (m *Machine) addStep(fx *Effects, x Step) *Step {
+func (g *groupWide) addStep(fx *Effects, x Step) *Step {
 	if len(fx.Steps) >= stepsMax {
 		// For nodes without a replica, the leader counts the dropped steps.
-		if own := fx.Node == 0 || x.Node == 0 || x.Node == fx.Node; own || fx.Node == m.header.Leader {
+		if own := fx.Node == 0 || x.Node == 0 || x.Node == fx.Node; own || fx.Node == g.header.Leader {
 			fx.StepsOver++
 		}
 		return nil
 	}
-	x.Stamp = m.header.Stamp
-	x.Generation = m.header.Generation
+	x.Stamp = g.header.Stamp
+	x.Generation = g.header.Generation
 	fx.Steps = append(fx.Steps, &x)
 	return &x
 }
@@ -309,7 +306,7 @@ func (m *Machine) tellPublished(h *channel, t *tracing, record []byte, x Step) {
 	if step == nil {
 		return
 	}
-	list := m.effectsOf(s)
+	list := s.effectsOf(&m.context)
 	*list = append(*list, Effect{Kind: EffectPublished, Channel: h.Number, Session: s.ID, Epoch: s.Epoch, Node: s.Node,
 		Content: Content{Number: x.Number, Size: uint32(len(record)), Record: record, Extra: &Extra{Step: step}}})
 }
@@ -317,11 +314,11 @@ func (m *Machine) tellPublished(h *channel, t *tracing, record []byte, x Step) {
 // tries counts one more delivery of a message by a queue.
 func (m *Machine) tries(q *queue, number uint64) {
 	if m.follows() {
-		m.countAttempt(q, number)
+		q.countAttempt(&m.context, number)
 	}
 }
 
-func (m *Machine) countAttempt(q *queue, number uint64) {
+func (q *queue) countAttempt(cx *context, number uint64) {
 	t := q.vhost.tracedBy(number)
 	if t == nil {
 		return
@@ -329,23 +326,23 @@ func (m *Machine) countAttempt(q *queue, number uint64) {
 	for i := range t.Attempts {
 		if t.Attempts[i].Queue == q.ID {
 			t.Attempts[i].Count++
-			m.touch(t)
+			cx.touch(t)
 			return
 		}
 	}
 	if len(t.Attempts) < attemptsMax {
 		t.Attempts = append(t.Attempts, attempts{q.ID, 1})
-		m.touch(t)
+		cx.touch(t)
 	}
 }
 
 // delivers attaches a trace step to the delivery effect of a traced message.
-func (m *Machine) delivers(e *Effect, q *queue, number uint64) {
+func (q *queue) delivers(cx *context, e *Effect, number uint64) {
 	t := q.vhost.tracedBy(number)
 	if t == nil {
 		return
 	}
-	step := m.tell(e.Node, t.step(StepDelivered, q.ID))
+	step := cx.tell(e.Node, t.step(StepDelivered, q.ID))
 	if step == nil {
 		return
 	}
@@ -379,31 +376,75 @@ func (m *Machine) tellSettled(kind StepKind, h *channel, tag uint64, r *ready.Re
 }
 
 // ends reports that a traced message has expired or was dropped from a queue.
-func (m *Machine) ends(kind StepKind, v *vhost, r *ready.Ref, queue uint32, cause Trouble) {
+func (v *vhost) ends(cx *context, kind StepKind, r *ready.Ref, queue uint32, cause Trouble) {
 	if t := v.tracedBy(r.Number); t != nil && !v.hidden() {
 		x := t.step(kind, queue)
 		x.Trouble = cause
-		m.tell(m.header.Leader, x)
+		cx.tell(cx.header.Leader, x)
 	}
 }
 
 // dies reports that a traced message was dead-lettered. letter identifies the resulting dead letter
 // in the trace.
-func (m *Machine) dies(t *traced, queue uint32, queues int, letter uint64) {
+func (t *traced) dies(cx *context, queue uint32, queues int, letter uint64) {
 	x := t.step(StepDeadLettered, queue)
 	x.Queues = uint32(queues)
 	x.Letter = letter
-	m.tell(m.header.Leader, x)
+	cx.tell(cx.header.Leader, x)
 }
 
 // strays reports that a traced message was unroutable after its delay.
-func (m *Machine) strays(x *delayed) {
+func (x *delayed) strays(cx *context) {
 	if x.Trace != "" {
-		m.tell(m.header.Leader, Step{Kind: StepDropped, Trace: x.Trace, Vhost: x.vhost.Name, Origin: x.Origin})
+		cx.tell(cx.header.Leader, Step{Kind: StepDropped, Trace: x.Trace, Vhost: x.vhost.Name, Origin: x.Origin})
 	}
 }
 
 // replicated reports that a standby has applied a traced publish.
 func (m *Machine) replicated(v *vhost, number uint64, t *tracing) {
 	m.addStep(m.replayed, Step{Kind: StepReplicated, Trace: t.Trace, Vhost: v.Name, Number: number, Origin: cmp.Or(t.Origin, number)})
+}
+
+// pendingTrace is the trace context of a publish that waits for its commit.
+type pendingTrace struct {
+	Trace string // entry.Publish.Trace
+	Head  []byte // a record with only the fields that a span shows
+}
+
+func (x *pendingTrace) code(c *codec.Coder) {
+	c.Text(&x.Trace)
+	c.Bytes(&x.Head)
+}
+
+// pendingTraceOf returns nil unless a publish in a transaction is traced.
+func (m *Machine) pendingTraceOf(p *publication) *pendingTrace {
+	if n := len(p.cmd.Trace); n == 0 || n > entry.TraceBytesMax || !m.has(feature.TracedTransactions) {
+		return nil
+	}
+	all, _ := message.ParseProperties(p.record.Properties) // without valid ones, the span has no message id
+	shown := message.Properties{Set: all.Set & message.PropMessageID, MessageID: all.MessageID}
+	head := message.Record{
+		Exchange: p.record.Exchange, RoutingKey: p.record.RoutingKey, Properties: message.AppendProperties(nil, &shown),
+		BodySize: p.record.BodySize,
+	}
+	return &pendingTrace{Trace: string(p.cmd.Trace), Head: message.AppendRecord(nil, &head)}
+}
+
+// atCommit returns the context with which a committed message enters its queues, or nil if x is nil.
+func (x *pendingTrace) atCommit(v *vhost, held bool) *tracing {
+	if x == nil {
+		return nil
+	}
+	t := &tracing{Trace: x.Trace}
+	if held {
+		t.Origin = v.nextDelay()
+	}
+	return t
+}
+
+// committed reports the outcome of a transaction's publish, unless t is nil.
+func (m *Machine) committed(h *channel, p *pending, t *tracing, number uint64, queues int, cause Trouble) {
+	if t != nil {
+		m.tellPublished(h, t, p.Trace.Head, Step{Number: number, Queues: uint32(queues), Trouble: cause})
+	}
 }

@@ -1,56 +1,15 @@
 package core
 
 import (
-	"strconv"
-
+	"github.com/understudy-mq/understudy/core/internal/policies"
 	"github.com/understudy-mq/understudy/core/message"
 )
-
-// policyTrace is the policy key that sets the trace sampling for publishes to an exchange, directly
-// to a queue, or in a vhost. It overrides the nodes' setting.
-const policyTrace = "trace"
-
-// Sampling says which messages are traced.
-type Sampling struct {
-	Off   bool
-	Share float64 // fraction to trace of the messages without a trace context; others follow their sampled flag
-}
-
-// ParseSampling parses "follow", "off", or a fraction such as 0.01.
-func ParseSampling(text string) (s Sampling, ok bool) {
-	switch text {
-	case "follow":
-		return s, true
-	case "off":
-		return Sampling{Off: true}, true
-	}
-	share, err := strconv.ParseFloat(text, 64)
-	return Sampling{Share: share}, err == nil && share >= 0 && share <= 1
-}
-
-func samplingOf(value any) (s Sampling, ok bool) {
-	switch x := value.(type) {
-	case string:
-		return ParseSampling(x)
-	case float64:
-		return Sampling{Share: x}, x >= 0 && x <= 1
-	}
-	n, isInt := message.Integer(value)
-	return Sampling{Share: float64(n)}, isInt && (n == 0 || n == 1)
-}
-
-func checkTrace(value any, _ message.Table) string {
-	if _, ok := samplingOf(value); !ok {
-		return "it must be follow, off, or a sampling ratio from 0 to 1 such as 0.01"
-	}
-	return ""
-}
 
 // TracePolicies returns the vhosts that have a policy with the key "trace".
 func (m *View) TracePolicies() (vhosts []string) {
 	for _, v := range m.vhosts {
 		for _, p := range v.policies {
-			if _, ok := p.definition.Get(policyTrace); ok {
+			if _, ok := p.parsed.Definition.Get(policies.KeyTrace); ok {
 				vhosts = append(vhosts, v.Name)
 				break
 			}
@@ -79,8 +38,9 @@ func (m *View) TracePolicy(vhost, exchange, key string) (s Sampling, ok bool) {
 }
 
 func (v *vhost) samplingBy(own, operator *policy) (s Sampling, ok bool) {
-	if value, there := mergeDefinitions(own.only(policyTrace), operator.only(policyTrace), v.header.Level).Get(policyTrace); there {
-		return samplingOf(value)
+	merged := policies.Merge(own.only(policies.KeyTrace), operator.only(policies.KeyTrace), v.header.Level)
+	if value, there := merged.Get(policies.KeyTrace); there {
+		return policies.SamplingOf(value)
 	}
 	return s, false
 }

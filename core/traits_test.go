@@ -16,15 +16,15 @@ var traits = []struct {
 }{
 	{"expiring message", func(v *queueView) bool { return v.flags&flagNoted != 0 && v.expiring }},
 	{"several priorities", func(v *queueView) bool { return v.lanes > 1 }},
-	{"single active of several", func(v *queueView) bool { return v.set.singleActive && v.consumers.len() > 1 }},
+	{"single active of several", func(v *queueView) bool { return v.set.SingleActive && v.consumers.len() > 1 }},
 	{"full, drops", func(v *queueView) bool { return v.trims && v.full() }},
 	{"full, rejects", func(v *queueView) bool { return v.rejects() && v.full() }},
-	{"limit of bytes", func(v *queueView) bool { return v.set.maxBytes != none }},
-	{"dead-letters", func(v *queueView) bool { return v.set.deadLetters }},
+	{"limit of bytes", func(v *queueView) bool { return v.set.MaxBytes != none }},
+	{"dead-letters", func(v *queueView) bool { return v.set.DeadLetters }},
 	{"holds dead letters", func(v *queueView) bool { return v.flags&flagSideData != 0 }},
-	{"failed deliveries", func(v *queueView) bool { return v.flags>>countShift != 0 && v.set.deliveryLimit != none }},
+	{"failed deliveries", func(v *queueView) bool { return v.flags>>countShift != 0 && v.set.DeliveryLimit != none }},
 	{"waits for its retry", func(v *queueView) bool { return v.delayed.len() > 0 }},
-	{"expires itself", func(v *queueView) bool { return v.set.expires != none }},
+	{"expires itself", func(v *queueView) bool { return v.set.Expires != none }},
 	{"exclusive", func(v *queueView) bool { return v.Owner != 0 }},
 	{"auto-delete", func(v *queueView) bool { return v.AutoDelete }},
 	{"in pieces", func(v *queueView) bool { return v.flags&flagInPieces != 0 }},
@@ -49,7 +49,7 @@ type queueView struct {
 }
 
 func (v *queueView) full() bool {
-	return (v.set.maxLength != none && int64(v.ready.len()) >= v.set.maxLength) || (v.set.maxBytes != none && v.bodies > 0)
+	return (v.set.MaxLength != none && int64(v.ready.Len()) >= v.set.MaxLength) || (v.set.MaxBytes != none && v.bodies > 0)
 }
 
 // Together counts, for each pair of features, how often both were in use in one queue after an
@@ -90,9 +90,9 @@ func viewOf(m *Machine, q *queue) *queueView {
 		v.flags |= r.Flags
 		v.expiring = v.expiring || q.expiresAt(r) != 0
 	}
-	q.ready.each(func(r ready.Ref) { note(&r) })
-	for i := range len(q.ready.more) + 1 {
-		v.lanes += count(q.ready.lane(i).Len() > 0)
+	q.ready.Each(func(r ready.Ref) { note(&r) })
+	for i := range q.ready.Count() {
+		v.lanes += count(q.ready.Lane(i).Len() > 0)
 	}
 	m.sessions.each(func(s *session) {
 		if s.vhost != q.vhost {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
@@ -36,46 +37,46 @@ type pending struct {
 	Key         *pendingKey   // nil unless the message can be deduplicated
 	Trace       *pendingTrace // nil unless the message is traced
 
-	GroupDigests []uint64 // keyedMessage.digests; empty unless one of its queues has message groups
+	GroupDigests []uint64 // groupkey.Message.digests; empty unless one of its queues has message groups
 }
 
-func (p *pending) code(c *rowCoder) {
-	if !c.hashing {
-		c.u64((*uint64)(&p.Loc))
+func (p *pending) code(c *codec.Coder) {
+	if !c.Hashing {
+		c.U64((*uint64)(&p.Loc))
 	}
-	c.u32(&p.Size)
+	c.U32(&p.Size)
 	keyed := p.Key != nil
 	grouped := len(p.GroupDigests) > 0
 	scheduled := p.Due != 0
 	traced := p.Trace != nil
-	c.booleans(&p.Mandatory, &p.Lowest, &keyed, &grouped, &scheduled, &traced)
+	c.Bools(&p.Mandatory, &p.Lowest, &keyed, &grouped, &scheduled, &traced)
 	if traced {
-		if !c.encoding {
+		if !c.Encoding {
 			p.Trace = &pendingTrace{}
 		}
 		p.Trace.code(c)
 	}
 	if scheduled {
-		c.i64(&p.Due)
+		c.I64(&p.Due)
 	}
 	if grouped {
-		c.u64s(&p.GroupDigests)
+		c.U64s(&p.GroupDigests)
 	}
 	if keyed {
-		if !c.encoding {
+		if !c.Encoding {
 			p.Key = &pendingKey{}
 		}
 		p.Key.code(c)
 	}
-	c.parts(&p.Parts)
-	c.u64s(&p.Routes)
-	c.u8(&p.Priority)
-	c.i64(&p.TTL)
-	c.u64(&p.Body)
-	c.i64(&p.Wait)
-	c.str(&p.Exchange)
+	c.Parts(&p.Parts)
+	c.U64s(&p.Routes)
+	c.U8(&p.Priority)
+	c.I64(&p.TTL)
+	c.U64(&p.Body)
+	c.I64(&p.Wait)
+	c.Text(&p.Exchange)
 	p.Token.code(c)
-	c.boolean(&p.Annotated)
+	c.Bool(&p.Annotated)
 	if p.Annotated {
 		p.Annotations.code(c)
 	}
@@ -103,29 +104,29 @@ type settlement struct {
 // noAttachment is the Epoch of a settlement that covers no delivery.
 const noAttachment = ^uint64(0)
 
-func (x *settled) code(c *rowCoder) {
-	c.u8(&x.Outcome)
-	c.u64(&x.First)
-	c.u64(&x.Last)
+func (x *settled) code(c *codec.Coder) {
+	c.U8(&x.Outcome)
+	c.U64(&x.First)
+	c.U64(&x.Last)
 }
 
-func (h *channelRow) codeTx(c *rowCoder) {
-	c.boolean(&h.Tx)
-	if c.gathered != nil {
-		c.gathered.code(c)
+func (h *channelRow) codeTx(c *codec.Coder) {
+	c.Bool(&h.Tx)
+	if c.Digest != nil {
+		c.Buf = c.Digest.AppendDigest(c.Buf)
 		return
 	}
 	n := uint64(len(h.Pending))
 	k := uint64(len(h.Settled))
-	c.count(&n)
-	if !c.encoding {
+	c.Count(&n)
+	if !c.Encoding {
 		h.Pending = make([]pending, n)
 	}
 	for i := range h.Pending {
 		h.Pending[i].code(c)
 	}
-	c.count(&k)
-	if !c.encoding {
+	c.Count(&k)
+	if !c.Encoding {
 		h.Settled = make([]settled, k)
 	}
 	for i := range h.Settled {
@@ -167,28 +168,28 @@ func (m *Machine) transaction(r *entry.Ref, kind entry.Kind) *channel {
 // gather keeps a routed publish until the commit.
 func (m *Machine) gather(h *channel, p *publication) {
 	if h.Spoilt {
-		m.live.removeParts(p.parts)
-		m.reportDiscards(h.session, 1, "an earlier command of the transaction was refused")
+		m.live.RemoveParts(p.parts)
+		h.session.reportDiscards(&m.context, 1, "an earlier command of the transaction was refused")
 		return
 	}
 	if p.hasNoDestination() {
 		h.session.vhost.countUnroutable(p, p.cmd.Mandatory)
-		m.noteUnroutable(h.session, p)
+		h.session.noteUnroutable(&m.context, p)
 	}
 	if len(h.Pending) == txMax {
-		m.live.removeParts(p.parts)
+		m.live.RemoveParts(p.parts)
 		m.refuse(h, entry.KindPublish, CodePreconditionFailed, tooLarge(txMax, "publishes"))
 		return
 	}
 	x := m.pendingOf(h, p)
-	m.live.add(uint64(x.Loc), x.Size)
+	m.live.Add(uint64(x.Loc), x.Size)
 	h.Pending = append(h.Pending, x)
 	h.session.pending += int32(x.weight())
 	m.touch(h)
-	m.steps += stepsDecode + len(x.Routes) + x.Annotations.annotationData.steps()
-	if text := m.checkGathered(h); text != "" {
+	m.steps += stepsDecode + len(x.Routes) + x.Annotations.Data.Steps()
+	if text := h.checkGathered(&m.context); text != "" {
 		m.work.Refused++
-		if m.sparesTransacted(h, entry.KindPublish) { // refuse would count this publish twice
+		if h.sparesTransacted(entry.KindPublish) { // refuse would count this publish twice
 			m.spoil(h, 0, text)
 			return
 		}
@@ -202,17 +203,17 @@ func (m *Machine) pendingOf(h *channel, p *publication) pending {
 	x := pending{
 		Loc:       p.loc,
 		Size:      uint32(len(p.cmd.Record)),
-		Mandatory: m.returnable(p),
+		Mandatory: p.returnable(&m.context),
 		Parts:     p.parts,
 		Priority:  p.priority,
 		Lowest:    p.lowest,
 		TTL:       p.ttl,
 		Due:       p.due,
 		Body:      p.body,
-		Key:       m.pendingKeyOf(v, p),
+		Key:       v.pendingKeyOf(&m.context, p),
 		Trace:     m.pendingTraceOf(p),
 	}
-	x.GroupDigests = m.digestsOf(v, p)
+	x.GroupDigests = v.digestsOf(&m.context, p)
 	x.Routes = slices.Grow(x.Routes, len(p.routes))
 	for _, id := range p.routes {
 		x.Routes = append(x.Routes, uint64(id))
@@ -229,9 +230,9 @@ func (m *Machine) pendingOf(h *channel, p *publication) pending {
 			x.Exchange += "\n"
 		}
 	}
-	if x.Wait > 0 || m.needsAnnotations(v, p) {
+	if x.Wait > 0 || p.needsAnnotations(&m.context, v) {
 		x.Annotated = true
-		x.Annotations = annotationsRow{sideRow{Vhost: v.Vhost}, m.newAnnotations(v, p, x.Wait > 0)}
+		x.Annotations = annotationsRow{sideRow{Vhost: v.Vhost}, p.newAnnotations(&m.context, v, x.Wait > 0)}
 	}
 	return x
 }
@@ -252,8 +253,8 @@ func (m *Machine) settleLater(h *channel, x *settlement, said entry.Outcome) {
 			open = true
 		}
 		h.Settled[len(h.Settled)-1].Last = tag
-		m.mark(h, tag, flagGathered, 0)
-		if m.transactionsFull(h.session) {
+		h.mark(&m.context, tag, flagGathered, 0)
+		if h.session.transactionsFull(&m.context) {
 			m.work.Refused++
 			m.refuseSettle(h, said, m.transactionsFullText())
 			return
@@ -266,10 +267,10 @@ func (m *Machine) settleLater(h *channel, x *settlement, said entry.Outcome) {
 }
 
 // mark changes the flags of a delivery.
-func (m *Machine) mark(h *channel, tag uint64, set, clear uint32) {
-	m.steps += stepsMark
+func (h *channel) mark(cx *context, tag uint64, set, clear uint32) {
+	cx.steps += stepsMark
 	r := h.flight.Get(tag)
-	m.fingerprint -= flightHash(h, tag, r)
+	cx.fingerprint -= flightHash(h, tag, r)
 	wasReserved := r.Flags&flagGathered != 0
 	h.flight.Mark(tag, set, clear)
 	switch reserved := r.Flags&flagGathered != 0; {
@@ -278,22 +279,22 @@ func (m *Machine) mark(h *channel, tag uint64, set, clear uint32) {
 	case !reserved && wasReserved:
 		h.session.reserved--
 	}
-	m.fingerprint += flightHash(h, tag, r)
-	m.touch(h)
+	cx.fingerprint += flightHash(h, tag, r)
+	cx.touch(h)
 }
 
 // unmark releases the deliveries that a transaction has reserved, so that the client can settle
 // them again.
-func (m *Machine) unmark(h *channel, x *settled) {
+func (h *channel) unmark(cx *context, x *settled) {
 	for tag := h.flight.Next(x.First); tag != 0 && tag <= x.Last; tag = h.flight.Next(tag + 1) {
 		if h.flight.Get(tag).Flags&flagGathered != 0 {
-			m.mark(h, tag, 0, flagGathered)
+			h.mark(cx, tag, 0, flagGathered)
 		}
 	}
 }
 
 // takeTransaction removes and returns a channel's uncommitted publishes and settlements.
-func (m *Machine) takeTransaction(h *channel) ([]pending, []settled) {
+func (h *channel) takeTransaction(cx *context) ([]pending, []settled) {
 	p, s := h.Pending, h.Settled
 	h.Pending = nil
 	h.Settled = nil
@@ -302,8 +303,8 @@ func (m *Machine) takeTransaction(h *channel) ([]pending, []settled) {
 	for i := range p {
 		h.session.pending -= int32(p[i].weight())
 	}
-	m.steps += len(p) * stepsCommand
-	m.touch(h)
+	cx.steps += len(p) * stepsCommand
+	cx.touch(h)
 	return p, s
 }
 
@@ -316,13 +317,13 @@ func (m *Machine) applyTxCommit(x *entry.TxCommit) {
 		m.refuse(h, entry.KindTxCommit, CodePreconditionFailed, tooOldText)
 		return
 	}
-	if h.session.leased() && m.commitsPartly(h) {
+	if h.session.leased() && h.commitsPartly(&m.context) {
 		m.dropTransaction(h)
 		return
 	}
 	if h.session.vhost.rejecting > 0 && m.has(feature.RefusedCommits) {
 		if text := m.obstacle(h, false); text != "" {
-			m.noteUndelivered(h.session)
+			h.session.noteUndelivered(&m.context)
 			m.refuse(h, entry.KindTxCommit, CodePreconditionFailed, text)
 			return
 		}
@@ -334,8 +335,8 @@ func (m *Machine) applyTxCommit(x *entry.TxCommit) {
 
 // commit applies a channel's transaction: first the publishes, then the settlements.
 func (m *Machine) commit(h *channel) {
-	published, settlements := m.takeTransaction(h)
-	m.freshen(h.session.vhost)
+	published, settlements := h.takeTransaction(&m.context)
+	h.session.vhost.freshen(&m.context)
 	room := m.budget.message / rerouteShare
 	for i := range published {
 		m.commitPublish(h, &published[i], &room)
@@ -358,14 +359,14 @@ func (m *Machine) commitPublish(h *channel, p *pending, room *int) {
 			m.observer.recognised(v, isRepeated)
 		}
 		m.counts.Duplicates++
-		m.live.remove(uint64(p.Loc), p.Size)
-		m.live.removeParts(p.Parts)
+		m.live.Remove(uint64(p.Loc), p.Size)
+		m.live.RemoveParts(p.Parts)
 		return
 	}
 	to := m.destinationsAtCommit(v, p)
 	h.session.counters().Copies += uint64(len(to.routes))
 	if h.session.repeats() {
-		to.routes = m.spareNewer(h.session, slices.Clone(to.routes), p.Body)
+		to.routes = h.session.spareNewer(&m.context, slices.Clone(to.routes), p.Body)
 	}
 	key := m.commitKey(h.session, p, &to, room)
 	refused := v.firstRefusing(to.routes, p.Body) != nil
@@ -378,8 +379,8 @@ func (m *Machine) commitPublish(h *channel, p *pending, room *int) {
 		if len(to.routes) == 0 {
 			m.committed(h, p, traced, 0, 0, "")
 			m.remember(h.session, &p.Token)
-			m.live.remove(uint64(p.Loc), p.Size)
-			m.live.removeParts(p.Parts)
+			m.live.Remove(uint64(p.Loc), p.Size)
+			m.live.RemoveParts(p.Parts)
 			return
 		}
 	}
@@ -392,13 +393,13 @@ func (m *Machine) commitPublish(h *channel, p *pending, room *int) {
 	switch {
 	case refused:
 		queues, cause = 0, TroubleQueueFull
-		m.noteFullQueue(h.session)
+		h.session.noteFullQueue(&m.context)
 		m.turnAway(v, to.routes, r, &x, with)
 	case len(to.routes) > 0:
 		m.enqueueAll(v, to.routes, r, &x, &with)
 		m.remember(h.session, &p.Token)
 	case key.absorbed():
-		m.live.removeParts(p.Parts)
+		m.live.RemoveParts(p.Parts)
 		m.remember(h.session, &p.Token)
 	default:
 		if m.observer != nil && !m.observer.repeated {
@@ -409,12 +410,12 @@ func (m *Machine) commitPublish(h *channel, p *pending, room *int) {
 			h.session.counters().Dropped++
 		} else {
 			cause = TroubleNoRoute
-			m.giveReturn(h, m.contentOf(v, &r), p.Parts)
+			h.giveReturn(&m.context, m.contentOf(v, &r), p.Parts)
 		}
-		m.live.removeParts(p.Parts)
+		m.live.RemoveParts(p.Parts)
 	}
 	m.committed(h, p, traced, r.Number, queues, cause)
-	m.live.remove(r.Loc, r.Size)
+	m.live.Remove(r.Loc, r.Size)
 }
 
 // destinationsAtCommit returns those queues of a transaction's message that still exist, and the
@@ -437,8 +438,8 @@ func (m *Machine) destinationsAtCommit(v *vhost, p *pending) (to destinations) {
 // commitDelays stores a committed message at each of its delayed exchanges.
 func (m *Machine) commitDelays(s *session, p *pending, exchanges []string, traced *tracing) {
 	for _, exchange := range exchanges {
-		m.live.add(uint64(p.Loc), p.Size)
-		m.live.addParts(p.Parts)
+		m.live.Add(uint64(p.Loc), p.Size)
+		m.live.AddParts(p.Parts)
 		row := delayedRow{
 			Until:       m.header.Stamp + p.Wait,
 			Loc:         p.Loc,
@@ -468,17 +469,17 @@ func (m *Machine) applyTxRollback(x *entry.TxRollback) {
 
 // rollback discards a channel's transaction. The client may settle its deliveries again.
 func (m *Machine) rollback(h *channel) {
-	published, settlements := m.takeTransaction(h)
+	published, settlements := h.takeTransaction(&m.context)
 	for i := range published {
 		if m.observer != nil {
 			m.observer.focus(published[i].content())
 			m.observer.routing(IncidentDropped, h.session.vhost, nil, "dropped, because its transaction was rolled back")
 		}
-		m.live.remove(uint64(published[i].Loc), published[i].Size)
-		m.live.removeParts(published[i].Parts)
+		m.live.Remove(uint64(published[i].Loc), published[i].Size)
+		m.live.RemoveParts(published[i].Parts)
 	}
 	for i := range settlements {
-		m.unmark(h, &settlements[i])
+		h.unmark(&m.context, &settlements[i])
 	}
 	h.rollBackVoid()
 	if h.Owed > 0 { // owed deliveries that the transaction had reserved can now be resent
@@ -486,6 +487,6 @@ func (m *Machine) rollback(h *channel) {
 			c.Cursor = 0
 			m.touch(c)
 		}
-		m.regainAll(h)
+		h.regainAll(&m.context)
 	}
 }

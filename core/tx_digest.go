@@ -1,11 +1,13 @@
 package core
 
 import (
+	"encoding/binary"
 	"fmt"
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -27,32 +29,34 @@ type digestOf struct {
 	encoded []byte // the items themselves, at older feature levels
 }
 
-func (d *digestOf) add(item interface{ code(*rowCoder) }, summed bool) {
-	c := rowCoder{buf: d.encoded, encoding: true, hashing: true}
+func (d *digestOf) add(item interface{ code(*codec.Coder) }, summed bool) {
+	c := codec.Coder{Buf: d.encoded, Encoding: true, Hashing: true}
 	item.code(&c)
 	d.count++
-	d.bytes += len(c.buf) - len(d.encoded)
-	if d.encoded = c.buf; summed {
-		d.sum = mix(d.sum^mixC, xxhash.Sum64(c.buf))
-		d.encoded = c.buf[:0]
+	d.bytes += len(c.Buf) - len(d.encoded)
+	if d.encoded = c.Buf; summed {
+		d.sum = mix(d.sum^mixC, xxhash.Sum64(c.Buf))
+		d.encoded = c.Buf[:0]
 	}
 }
 
-func (g *gathered) code(c *rowCoder) {
+// AppendDigest implements codec.Digester.
+func (g *gathered) AppendDigest(dst []byte) []byte {
 	for _, d := range [...]*digestOf{&g.publishes, &g.settlements} {
-		c.count(&d.count)
+		dst = binary.AppendUvarint(dst, d.count)
 		if g.summed {
-			c.u64(&d.sum)
+			dst = binary.AppendUvarint(dst, d.sum)
 		} else {
-			c.buf = append(c.buf, d.encoded...)
+			dst = append(dst, d.encoded...)
 		}
 	}
+	return dst
 }
 
 // digest adds the new items of a channel's open transaction to its running hash.
-func (m *View) digest(h *channel) *gathered {
+func (h *channel) digest() *gathered {
 	g := &h.gathered
-	g.summed = m.has(feature.SummedTransactionHash)
+	g.summed = h.session.vhost.has(feature.SummedTransactionHash)
 	for int(g.publishes.count) < len(h.Pending) {
 		p := &h.Pending[g.publishes.count]
 		g.publishes.add(p, g.summed)
@@ -75,22 +79,22 @@ func (m *View) digest(h *channel) *gathered {
 // annotations cost nothing, so that a transaction of the maximum size, txMax, may have them.
 func (p *pending) commitSteps() int {
 	const ordinary = 16
-	steps := p.Annotations.annotationData.steps()
+	steps := p.Annotations.Data.Steps()
 	return stepsCommand + max(steps-ordinary, 0) + strings.Count(p.Exchange, "\n")*(stepsObject+stepsRow+steps)
 }
 
 // checkGathered returns why a transaction is too large with its newest publish, "" if it is not.
-func (m *Machine) checkGathered(h *channel) string {
-	if !m.has(feature.WorkBudget) {
+func (h *channel) checkGathered(cx *context) string {
+	if !cx.has(feature.WorkBudget) {
 		return ""
 	}
-	switch g := m.digest(h); {
-	case g.publishes.bytes > m.budget.txBytes:
-		return tooLarge(m.budget.txBytes, "bytes of routes and keys")
-	case m.transactionsFull(h.session):
-		return m.transactionsFullText()
-	case g.steps+h.session.vhost.copySteps(g.copies) > m.budget.message:
-		return tooLarge(m.budget.message, fmt.Sprintf("steps of work, with %d copies of messages in queues", g.copies))
+	switch g := h.digest(); {
+	case g.publishes.bytes > cx.budget.txBytes:
+		return tooLarge(cx.budget.txBytes, "bytes of routes and keys")
+	case h.session.transactionsFull(cx):
+		return cx.transactionsFullText()
+	case g.steps+h.session.vhost.copySteps(g.copies) > cx.budget.message:
+		return tooLarge(cx.budget.message, fmt.Sprintf("steps of work, with %d copies of messages in queues", g.copies))
 	}
 	return ""
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -100,8 +101,9 @@ func (m *Machine) obstacle(h *channel, needsRoutes bool) string {
 			}
 			there = true
 			earlier := added[id]
-			length := int64(q.ready.len()) + q.scheduled().count + int64(earlier.messages)
-			if q.refuses(earlier.bytes+p.Body) || (q.set.overflow != dropHead && q.set.maxLength != none && length >= q.set.maxLength) {
+			length := int64(q.ready.Len()) + q.scheduled().count + int64(earlier.messages)
+			atLimit := q.set.Overflow != settings.DropHead && q.set.MaxLength != none && length >= q.set.MaxLength
+			if q.refuses(earlier.bytes+p.Body) || atLimit {
 				return "a message of the transaction is refused: " + v.named("queue", q.Name) + " is full"
 			}
 			earlier.messages++

@@ -2,10 +2,14 @@ package core
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/annotation"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/route"
+	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -133,8 +137,8 @@ type vhost struct {
 
 	traced   map[uint64]*traced // by message
 	sieve    *sieve
-	sharing  sharing   // cache of recent annotation data
-	settings *settings // the last configured queue's settings, for the next to share
+	sharing  annotation.Sharing // cache of recent annotation data
+	settings *settings.Queue    // the last configured queue's settings, for the next to share
 
 	// These counts let a publish or a declare skip the features that the vhost does not use.
 	//
@@ -254,22 +258,22 @@ type vhost struct {
 	topics
 }
 
-func (v *vhost) key(dst []byte) []byte { return keyOf(dst, tableVhost, uint64(v.Vhost)) }
-func (v *vhostRow) code(c *rowCoder) {
-	c.u32(&v.Vhost)
-	c.str(&v.ID)
-	c.str(&v.Name)
-	c.u64(&v.Messages)
-	c.u32(&v.Queues)
-	c.u32(&v.Consumers)
-	c.u64(&v.Delayed)
-	c.boolean(&v.Deleted)
-	c.str(&v.QueueType)
-	c.i64(&v.MaxQueues)
-	c.i64(&v.MaxConnections)
+func (v *vhost) key(dst []byte) []byte { return codec.Key(dst, tableVhost, uint64(v.Vhost)) }
+func (v *vhostRow) code(c *codec.Coder) {
+	c.U32(&v.Vhost)
+	c.Text(&v.ID)
+	c.Text(&v.Name)
+	c.U64(&v.Messages)
+	c.U32(&v.Queues)
+	c.U32(&v.Consumers)
+	c.U64(&v.Delayed)
+	c.Bool(&v.Deleted)
+	c.Text(&v.QueueType)
+	c.I64(&v.MaxQueues)
+	c.I64(&v.MaxConnections)
 	n := uint64(len(v.Remains))
-	c.count(&n)
-	if !c.encoding {
+	c.Count(&n)
+	if !c.Encoding {
 		v.Remains = make([]pendingPurgeRow, n)
 	}
 	for i := range v.Remains {
@@ -282,30 +286,30 @@ func (v *vhostRow) code(c *rowCoder) {
 	hasOrigin := v.Origin != originRow{} || v.DelaysResume != 0 || delayed
 	lost := v.lossRow != lossRow{} || hasOrigin
 	moved := v.copyRow != copyRow{} || lost
-	if c.tail(v.Busy != 0 || v.rollout != rollout{} || v.fragmentRow != fragmentRow{} || moved) {
-		c.i64(&v.Busy)
+	if c.Tail(v.Busy != 0 || v.rollout != rollout{} || v.fragmentRow != fragmentRow{} || moved) {
+		c.I64(&v.Busy)
 		v.rollout.code(c)
 	}
-	if c.tail(v.fragmentRow != fragmentRow{} || moved) {
+	if c.Tail(v.fragmentRow != fragmentRow{} || moved) {
 		v.fragmentRow.code(c)
 	}
-	if c.tail(moved) {
+	if c.Tail(moved) {
 		v.copyRow.code(c)
 	}
-	if c.tail(lost) {
+	if c.Tail(lost) {
 		v.lossRow.code(c)
 	}
-	if c.tail(hasOrigin) {
+	if c.Tail(hasOrigin) {
 		v.Origin.code(c)
 	}
-	if c.tail(v.DelaysResume != 0 || delayed) {
-		c.i64(&v.DelaysResume)
+	if c.Tail(v.DelaysResume != 0 || delayed) {
+		c.I64(&v.DelaysResume)
 	}
-	if c.tail(delayed) {
+	if c.Tail(delayed) {
 		v.vhostDelays.code(c)
 	}
-	if c.tail(len(v.Tallies) > 0) {
-		codeEach(c, &v.Tallies, func(t *sessionTally) { t.code(c) })
+	if c.Tail(len(v.Tallies) > 0) {
+		codec.Each(c, &v.Tallies, func(t *sessionTally) { t.code(c) })
 	}
 }
 
@@ -341,7 +345,7 @@ func (m *Machine) createVhost(row vhostRow, fragments entry.Fragments) *vhost {
 	v := newVhost(row)
 	m.addVhost(v)
 	v.Messages = uint64(v.fragment) << fragmentShift
-	m.beginPulls(v)
+	v.beginPulls(&m.context)
 	m.touch(v)
 	return v
 }
@@ -427,15 +431,15 @@ func (m *Machine) deleteVhost(v *vhost) {
 // giveType adds the vhost's default queue type to a declare without one. It skips transient,
 // exclusive and auto-delete queues, which cannot be quorum queues or streams.
 func (v *vhost) giveType(x *entry.QueueDeclare) {
-	hasDefault := v.QueueType == queueTypeQuorum || (v.QueueType == queueTypeStream && v.has(feature.Streams))
+	hasDefault := v.QueueType == settings.TypeQuorum || (v.QueueType == settings.TypeStream && v.has(feature.Streams))
 	if !hasDefault || !x.Durable || x.Exclusive || x.AutoDelete {
 		return
 	}
 	table, err := message.ParseTable(x.Arguments)
-	if _, ok := table.Get(argumentQueueType); ok || err != nil {
+	if _, ok := table.Get(settings.ArgumentQueueType); ok || err != nil {
 		return
 	}
-	x.Arguments = message.AppendTable(nil, append(table, message.Field{Key: argumentQueueType, Value: v.QueueType}))
+	x.Arguments = message.AppendTable(nil, append(table, message.Field{Key: settings.ArgumentQueueType, Value: v.QueueType}))
 }
 
 func (m *Machine) applyVhostLimit(x *entry.VhostLimit) {
@@ -464,8 +468,8 @@ func (v *vhost) checkQueueLimit(name string) (Code, string) {
 }
 
 // checkConnectionLimit returns an error text if the vhost has reached its connection limit, or "".
-func (m *Machine) checkConnectionLimit(v *vhost, user string) string {
-	if v.MaxConnections == none || int64(m.limitedSessions(v)-v.kept) < v.MaxConnections {
+func (v *vhost) checkConnectionLimit(user string) string {
+	if v.MaxConnections == none || int64(v.limitedSessions()-v.kept) < v.MaxConnections {
 		return ""
 	}
 	return fmt.Sprintf("access to vhost '%s' refused for user '%s': connection limit (%d) is reached", v.Name, user, v.MaxConnections)
@@ -484,9 +488,102 @@ func (s *session) countMigrating(n int) {
 }
 
 // limitedSessions returns the number of a vhost's sessions that are not the broker's own.
-func (m *View) limitedSessions(v *vhost) int {
-	if m.has(feature.UnlimitedMigrations) {
+func (v *vhost) limitedSessions() int {
+	if v.has(feature.UnlimitedMigrations) {
 		return v.sessions.len() - v.reporting - v.migrating
 	}
 	return v.sessions.len() - v.reporting
+}
+
+// HeldVhost is a vhost as its data group has it.
+type HeldVhost struct {
+	ID, Name, QueueType string
+	Fragments           entry.Fragments
+	Restoring           bool // its restore from a backup is incomplete; only HeldVhosts lists it
+}
+
+// HeldVhosts lists this group's vhosts in no order, except those being deleted.
+func (m *View) HeldVhosts() []HeldVhost {
+	list := make([]HeldVhost, 0, len(m.vhosts))
+	for _, v := range m.vhosts {
+		if v.listed() || v.restoring() {
+			list = append(list, HeldVhost{ID: v.ID, Name: v.Name, QueueType: v.QueueType, Fragments: v.Fragments, Restoring: v.restoring()})
+		}
+	}
+	return list
+}
+
+// HeldVhost returns the vhost with that id, or false if it is unknown or being deleted.
+func (m *View) HeldVhost(id string) (HeldVhost, bool) {
+	v := m.vhostByID(id)
+	if v == nil || v.Deleted {
+		return HeldVhost{}, false
+	}
+	return HeldVhost{ID: v.ID, Name: v.Name, QueueType: v.QueueType, Fragments: v.Fragments}, true
+}
+
+// drainVhost frees a vhost's pending purges, and its objects if it is deleted. It reports whether
+// it has finished.
+func (m *Machine) drainVhost(v *vhost) (done bool) {
+	m.touch(v)
+	if !m.drainPurges(v) || (v.Deleted && !m.takeApart(v)) {
+		return false
+	}
+	at, _ := searchVhost(m.draining, v.Vhost)
+	m.draining = slices.Delete(m.draining, at, at+1)
+	return true
+}
+
+// takeApart frees the objects of a deleted vhost, and then the vhost. It reports whether it has
+// finished.
+func (m *Machine) takeApart(v *vhost) bool {
+	if len(v.deferred) > 0 {
+		return false
+	}
+	for ; v.queues.len() > 0; m.clearLeft-- {
+		q := v.queues.newest()
+		if m.clearLeft <= 0 || m.sliceSpent() || m.deleteQueueLater(q) {
+			return false
+		}
+		m.deleteQueue(q)
+		if !m.drainPurges(v) || v.tearingDown() {
+			return false
+		}
+	}
+	for ; v.delayed.len() > 0; m.clearLeft-- {
+		if m.clearLeft <= 0 {
+			return false
+		}
+		x := m.openDelayed(v, v.delayed.newest())
+		x.end(&m.context)
+		if m.observer != nil {
+			m.observer.focus(x.content(v))
+			m.observer.routing(IncidentDeleted, v, nil, "deleted with its vhost")
+		}
+		m.live.RemoveParts(x.Parts)
+		r := x.ref()
+		m.dispose(v, nil, &r)
+	}
+	for ; len(v.exchanges) > 0; m.clearLeft-- {
+		x := v.exchanges[len(v.exchanges)-1]
+		if m.clearLeft <= 0 || m.sliceSpent() || m.deleteExchangeLater(v, x) {
+			return false
+		}
+		m.deleteExchange(v, x)
+		if v.tearingDown() {
+			return false
+		}
+	}
+	if !m.drainKeys(v) || !m.drainStored(v) {
+		return false
+	}
+	v.ranking = nil
+	v.operatorRanking = nil
+	v.policies = withdraw(&m.context, v.policies, func(*policy) bool { return true })
+	v.parameters = withdraw(&m.context, v.parameters, func(*vhostParameter) bool { return true })
+	v.endPulls(&m.context)
+	at, _ := searchVhost(m.vhosts, v.Vhost)
+	m.vhosts = slices.Delete(m.vhosts, at, at+1)
+	v.gone = true
+	return true
 }

@@ -5,13 +5,14 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A vhost's parameters define its shovels and federation upstreams, which its group's leader runs.
 // The state machine stores them without interpreting them.
 
-const tableVhostParameter table = 40
+const tableVhostParameter codec.Table = 40
 
 type vhostParameterRow struct {
 	Vhost                        uint32
@@ -25,18 +26,18 @@ type vhostParameter struct {
 }
 
 func (p *vhostParameter) key(dst []byte) []byte {
-	dst = append(keyOf(dst, tableVhostParameter, uint64(p.Vhost)), p.Component...)
+	dst = append(codec.Key(dst, tableVhostParameter, uint64(p.Vhost)), p.Component...)
 	return append(append(dst, 0), p.Name...)
 }
 
-func (p *vhostParameterRow) code(c *rowCoder) {
-	c.u32(&p.Vhost)
-	c.str(&p.Component)
-	c.str(&p.Name)
-	c.str(&p.Value)
-	c.str(&p.User)
-	if (c.encoding && p.Revision != 0) || (!c.encoding && len(c.buf) > 0) {
-		c.u64(&p.Revision)
+func (p *vhostParameterRow) code(c *codec.Coder) {
+	c.U32(&p.Vhost)
+	c.Text(&p.Component)
+	c.Text(&p.Name)
+	c.Text(&p.Value)
+	c.Text(&p.User)
+	if (c.Encoding && p.Revision != 0) || (!c.Encoding && len(c.Buf) > 0) {
+		c.U64(&p.Revision)
 	}
 }
 
@@ -107,7 +108,7 @@ func (m *Machine) applyVhostParameter(x *entry.VhostParameter) {
 	switch {
 	case x.Was != "" && (!there || v.parameters[at].Value != x.Was):
 	case x.Value == "":
-		v.parameters = withdraw(m, v.parameters, func(q *vhostParameter) bool { return p.compare(q) == 0 })
+		v.parameters = withdraw(&m.context, v.parameters, func(q *vhostParameter) bool { return p.compare(q) == 0 })
 	case there:
 		v.parameters[at].vhostParameterRow = p.vhostParameterRow
 		m.touch(v.parameters[at])
@@ -117,7 +118,7 @@ func (m *Machine) applyVhostParameter(x *entry.VhostParameter) {
 	}
 }
 
-func (m *Machine) loadVhostParameter(c *rowCoder) {
+func (m *Machine) loadVhostParameter(c *codec.Coder) {
 	p := &vhostParameter{meta: meta{stored: true}}
 	p.code(c)
 	if v := m.vhostOf(c, p.Vhost); v != nil {

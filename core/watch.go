@@ -22,9 +22,6 @@ const (
 // count.
 const ReportsConnection = "broker reports"
 
-// ParameterTracing is set for a vhost whose firehose is on.
-const ParameterTracing = "tracing"
-
 // Watcher says which reports a node wants. Apply calls it, so it must not block. Its answers
 // change nothing but Effects.Events and Effects.Taps.
 type Watcher interface {

@@ -38,11 +38,11 @@ func (e *Event) Size() int { return len(e.nested.table) + len(e.encoded) }
 func (e *Event) AllHeaders() message.Table {
 	switch {
 	case e.encoded != nil:
-		return tableOf(e.encoded)
+		return message.TableOf(e.encoded)
 	case e.nested.name == "":
 		return e.Headers
 	}
-	return append(slices.Clip(e.Headers), message.Field{Key: e.nested.name, Value: tableOf(e.nested.table)})
+	return append(slices.Clip(e.Headers), message.Field{Key: e.nested.name, Value: message.TableOf(e.nested.table)})
 }
 
 // encodeHeaders returns the encoding of AllHeaders, without parsing.

@@ -80,7 +80,7 @@ func (q *queue) reportsRefusal(barred ReportSet) string {
 // doneWithReports reports whether a queue that held broker reports is empty, unused and no longer
 // bound to their exchanges, so that it may become an ordinary queue again.
 func (q *queue) doneWithReports() bool {
-	empty := q.stream == nil && q.ready.len() == 0 && q.Unacked == 0 && q.delayed.len() == 0
+	empty := q.stream == nil && q.ready.Len() == 0 && q.Unacked == 0 && q.delayed.len() == 0
 	return empty && q.reportBindings == 0 && q.consumers.len() == 0
 }
 
@@ -133,8 +133,8 @@ func (m *Machine) findToUse(h *channel, name string) (*queue, Code, string) {
 }
 
 // barredConsumers returns the reports from which any consumer of a queue is barred.
-func (m *Machine) barredConsumers(q *queue) (barred ReportSet) {
-	m.steps += q.consumers.len() * stepsVisit
+func (q *queue) barredConsumers(cx *context) (barred ReportSet) {
+	cx.steps += q.consumers.len() * stepsVisit
 	for c := range q.consumers.all() {
 		barred |= c.channel.session.Barred
 	}
@@ -149,7 +149,7 @@ func (m *Machine) admitReports(q *queue, reports ReportSet) bool {
 		return true
 	}
 	if q.Shuns&added == 0 { // a consumer's user may have lost the permission since the consumer started
-		m.setReportAccess(q, reportAccess{q.Holds, q.Shuns | m.barredConsumers(q)&added})
+		m.setReportAccess(q, reportAccess{q.Holds, q.Shuns | q.barredConsumers(&m.context)&added})
 	}
 	if q.Shuns&added != 0 {
 		return false
@@ -166,7 +166,7 @@ func (m *Machine) checkReportBinding(s *session, b *binding) (Code, string) {
 		return CodeOK, ""
 	}
 	added := Builtin(b.Source).Reports &^ b.queue.Holds
-	if added != 0 && s.vhost.has(feature.ProtectedReports) && !s.vhost.fragmented() && m.barredConsumers(b.queue)&added != 0 {
+	if added != 0 && s.vhost.has(feature.ProtectedReports) && !s.vhost.fragmented() && b.queue.barredConsumers(&m.context)&added != 0 {
 		return CodeAccessRefused, fmt.Sprintf("%s has a consumer that may not read the reports of '%s': bind another queue",
 			s.vhost.named("queue", b.queue.Name), b.Source)
 	}
@@ -198,10 +198,10 @@ func (m *Machine) markReportQueue(b *binding) {
 	}
 }
 
-// confineBinding keeps a session's binding between exchanges from forwarding broker reports that
+// confine keeps a session's binding between exchanges from forwarding broker reports that
 // its user may not read. A user who repeats an existing binding opens it for the reports that this
 // user may read.
-func (m *Machine) confineBinding(s *session, b *binding, args message.Table) {
+func (b *binding) confine(cx *context, s *session, args message.Table) {
 	if b.queue != nil {
 		return
 	}
@@ -213,7 +213,7 @@ func (m *Machine) confineBinding(s *session, b *binding, args message.Table) {
 	if stored.Shuns != shuns {
 		stored.Shuns = shuns
 		s.vhost.router.Exclude(b.Source, b.dest(), b.Key, args, uint8(shuns))
-		m.touch(stored)
+		cx.touch(stored)
 	}
 }
 

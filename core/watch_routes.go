@@ -92,7 +92,7 @@ func (m *Machine) admitRouted(q *queue, reports ReportSet) bool {
 // its route comes from its queue's arguments rather than a policy.
 func (v *vhost) reportsOfLetter(x *delayedRow) (reports ReportSet, declared bool) {
 	if q := v.queue[x.Queue]; q != nil {
-		return x.Reports | q.Holds, q.set.deadOwn
+		return x.Reports | q.Holds, q.set.DeadOwn
 	}
 	return x.Reports, false
 }

@@ -501,7 +501,7 @@ func (d *Driver) registry() string {
 	var out strings.Builder
 	for _, v := range d.Machine.RegisteredVhosts() {
 		deadLettered := ""
-		if v.Buried {
+		if v.Deleted {
 			deadLettered = " buried"
 		}
 		fmt.Fprintf(&out, "vhost %s id=%s group=%d description=%q tags=%v type=%q%s\n",

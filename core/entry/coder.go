@@ -114,7 +114,7 @@ func (c *coder) str(v *string) {
 	*v = string(b)
 }
 
-// codeEach codes a list. Each element takes at least one byte.
+// codec.Each codes a list. Each element takes at least one byte.
 func codeEach[T any](c *coder, list *[]T, code func(*T)) {
 	n := uint64(len(*list))
 	c.u64(&n)

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
+	"strconv"
 )
 
 // ErrTable means that a field table is malformed or exceeds the limits. The wrapping error has the
@@ -365,4 +367,83 @@ func appendPrefixed(dst []byte, value any) []byte {
 	}
 	binary.BigEndian.PutUint32(dst[start-4:], uint32(len(dst)-start))
 	return dst
+}
+
+// Text returns the string under a key, or "".
+func (t Table) Text(key string) string {
+	value, _ := t.Get(key)
+	s, _ := value.(string)
+	return s
+}
+
+// Texts returns the strings of the array under a key.
+func (t Table) Texts(key string) []string {
+	value, _ := t.Get(key)
+	list, _ := value.([]any)
+	var out []string
+	for _, x := range list {
+		if s, ok := x.(string); ok {
+			out = append(out, s)
+		}
+	}
+	return out
+}
+
+// With replaces a field in place, or appends it.
+func (t Table) With(key string, value any) Table {
+	for i := range t {
+		if t[i].Key == key {
+			t[i].Value = value
+			return t
+		}
+	}
+	return append(t, Field{Key: key, Value: value})
+}
+
+// Without removes a key from a table, in place.
+func (t Table) Without(key string) Table {
+	return slices.DeleteFunc(t, func(f Field) bool { return f.Key == key })
+}
+
+// Joined merges more into t. For a key in both, the value in more wins.
+func (t Table) Joined(more Table) Table {
+	if len(more) == 0 {
+		return t
+	}
+	index := make(map[string]int, len(t)+len(more)) // position of each key's first field
+	for i := len(t) - 1; i >= 0; i-- {
+		index[t[i].Key] = i
+	}
+	for _, f := range more {
+		if i, ok := index[f.Key]; ok {
+			t[i].Value = f.Value
+		} else {
+			index[f.Key] = len(t)
+			t = append(t, f)
+		}
+	}
+	return t
+}
+
+// TableOf parses a table that has already been validated.
+func TableOf(arguments []byte) Table {
+	t, _ := ParseTable(arguments)
+	return t
+}
+
+// Printed returns a field's value in the form that fmt prints as RabbitMQ does.
+func Printed(value any) any {
+	switch x := value.(type) {
+	case nil:
+		return "undefined"
+	case []byte:
+		return string(x)
+	case float32:
+		return Printed(float64(x))
+	case float64:
+		if x == math.Trunc(x) && math.Abs(x) < 1e15 {
+			return strconv.FormatFloat(x, 'f', 1, 64) // 10.0, as RabbitMQ prints it
+		}
+	}
+	return value
 }

@@ -1,6 +1,6 @@
 // Package ready holds the ready messages of one queue, as a list of small pointer-free references
 // sorted by message number. Notes hold the expiry time, body size and group of the messages that
-// need them.
+// need them. Lanes are the lists of a queue with priorities.
 //
 // Guarantees: pushing a new message and popping the first are O(1). Requeueing a message at its
 // original position, or removing one from the middle, moves at most one chunk. A reference takes 24
@@ -9,7 +9,7 @@
 // empty list keeps at most one small chunk. Each chunk is a checkpoint row, and only changed
 // chunks are reported.
 //
-// Not guaranteed: that references are valid. The package does not interpret them.
+// Not guaranteed: that references are valid. The package interprets only the lane in their flags.
 //
 // Concurrency: none. A List and its Pool belong to one goroutine at a time.
 package ready

@@ -1,6 +1,6 @@
 // Package route is a vhost's routing table. It maps an exchange and routing keys or headers to the
 // queues that get a message. The table is derived: the state machine owns the exchanges and
-// bindings, and rebuilds the table when it loads.
+// bindings, and rebuilds the table when it loads. The package also reads the fields by which a message is routed.
 //
 // Guarantees: Route and RouteAll return each queue once, in ascending order of id, whatever the
 // number and order of its bindings. Cycles of exchange-to-exchange bindings terminate. A repeated

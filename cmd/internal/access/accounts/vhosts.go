@@ -26,7 +26,7 @@ func (h *homes) refresh(m *core.View) bool {
 	}
 	next := &homesAt{version: version, byName: map[string]core.RegisteredVhost{}}
 	for _, v := range m.RegisteredVhosts() {
-		if v.Buried {
+		if v.Deleted {
 			continue
 		}
 		next.byName[v.Name] = v

@@ -85,7 +85,7 @@ func (c *Cluster) replaceable(ctx context.Context, id string) (name string, err 
 	switch v := c.registered(id); {
 	case !feature.RestoreInPlace.In(c.groups.Level(groups.System)):
 		err = errors.New("a vhost can be replaced only after the upgrade is finalized: see understudy upgrade status, or restore with --as")
-	case v.ID == "" || v.Buried:
+	case v.ID == "" || v.Deleted:
 		err = errors.New("the vhost that was to be replaced has been deleted meanwhile")
 	case v.Protected:
 		err = fmt.Errorf("vhost '%s' is protected from deletion: lift the protection, or restore with --as", v.Name)

@@ -62,7 +62,7 @@ func describe(c core.Confirm, l *core.Link) api.VhostMode {
 func List(ctx context.Context, set *groups.Set) []api.VhostMode {
 	var vhosts []core.RegisteredVhost
 	set.View(groups.System, func(m *core.View) { vhosts = m.RegisteredVhosts() })
-	vhosts = slices.DeleteFunc(vhosts, func(v core.RegisteredVhost) bool { return v.Buried })
+	vhosts = slices.DeleteFunc(vhosts, func(v core.RegisteredVhost) bool { return v.Deleted })
 	names := make([]string, len(vhosts))
 	for i, v := range vhosts {
 		names[i] = v.Name

@@ -135,7 +135,7 @@ func (v *vhost) isFragment(x placedCopy, copies []placedCopy) bool {
 // rescue gives a vhost whose copy is missing the best other one, or records that it has none.
 func (s *Service) rescue(ctx context.Context, id string) error {
 	v := decode(s.read(id))
-	if v.ID == "" || v.Buried {
+	if v.ID == "" || v.Deleted {
 		return nil
 	}
 	for _, group := range v.Groups() {
@@ -150,7 +150,7 @@ func (s *Service) rescue(ctx context.Context, id string) error {
 
 	// That listing may be outdated. The record is read first now, and saving fails if it changes.
 	v, err = s.load(ctx, id)
-	if err != nil || v.ID == "" || v.Buried {
+	if err != nil || v.ID == "" || v.Deleted {
 		return err
 	}
 	var missing []uint64

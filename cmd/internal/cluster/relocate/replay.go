@@ -53,7 +53,7 @@ func (d Discards) Check(ctx context.Context, set *groups.Set) error {
 			return errKeeps(step.ID)
 		case v.ID == "" && registryStamp <= d.stamp:
 			return errKeeps(step.ID)
-		case v.ID == "" || v.Buried: // the vhost is deleted, and its tombstone may have expired
+		case v.ID == "" || v.Deleted: // the vhost is deleted, and its tombstone may have expired
 		case !s.hasReplacement(ctx, &v, step.Move):
 			return errKeeps(v.Name)
 		}

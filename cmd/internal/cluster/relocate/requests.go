@@ -93,7 +93,7 @@ func (s *Service) request(ctx context.Context, id string, change func(*vhost) er
 		if err != nil {
 			return err
 		}
-		if v.ID == "" || v.Buried {
+		if v.ID == "" || v.Deleted {
 			return api.NotFound{Err: errors.New("the vhost was deleted meanwhile")}
 		}
 		if err := change(&v); !errors.Is(err, errChanged) {

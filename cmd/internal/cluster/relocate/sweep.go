@@ -80,7 +80,7 @@ func (s *Service) tidy(ctx context.Context, id string, ids []uint64) error {
 	for _, x := range copies {
 		if phase, needed := v.correction(x, copies); needed {
 			step := &entry.CopyStep{CopyKey: x.CopyKey, Move: x.Move, Phase: phase}
-			if phase == entry.CopyDiscarded && !v.Buried {
+			if phase == entry.CopyDiscarded && !v.Deleted {
 				step.Move = v.serving() // a standby waits until it has that copy
 			}
 			_ = s.set.Propose(x.group, entry.Append(nil, step)) // the caller tries again
@@ -116,7 +116,7 @@ func (v *vhost) correction(x placedCopy, all []placedCopy) (phase entry.CopyPhas
 	switch {
 	case v.ID == "":
 		return 0, false
-	case v.Buried:
+	case v.Deleted:
 		return entry.CopyDiscarded, true
 	case v.advancing() && (x.Copy == v.Number || x.Move == v.Number):
 		return 0, false

@@ -84,7 +84,7 @@ func TestTheSweepCorrectsEachKindOfLeftover(t *testing.T) {
 		if phase, needed := v.correction(c.x, home); needed != (c.want != c.x.Phase) || (needed && phase != c.want) {
 			t.Errorf("%s: the correction is %v, %v", name, phase, needed)
 		}
-		v.Buried = true
+		v.Deleted = true
 		if phase, needed := v.correction(c.x, nil); !needed || phase != entry.CopyDiscarded {
 			t.Errorf("%s outlasts its vhost", name)
 		}

@@ -35,7 +35,7 @@ func Plan(system uint64, known []core.RegisteredVhost, held map[uint64][]core.He
 			switch {
 			case !ok:
 				steps = append(steps, Step{system, found(h, group)})
-			case v.Buried:
+			case v.Deleted:
 				steps = append(steps, Step{group, &entry.VhostDelete{ID: h.ID}})
 			case h.Restoring && !v.Restored:
 				steps = append(steps, Step{system, &entry.Parameter{Vhost: v.ID, Name: core.ParameterRestored, Value: "true"}})
@@ -52,7 +52,7 @@ func Plan(system uint64, known []core.RegisteredVhost, held map[uint64][]core.He
 			if _, exists := as[place{v.ID, group}]; (moved || v.Restored) && !exists {
 				continue // an empty vhost would hide the loss of its data
 			}
-			if _, is := held[group]; is && !v.Buried && !v.Relocation.Moving && as[place{v.ID, group}] != Held(v) {
+			if _, is := held[group]; is && !v.Deleted && !v.Relocation.Moving && as[place{v.ID, group}] != Held(v) {
 				steps = append(steps, Step{group, Create(v)})
 			}
 		}

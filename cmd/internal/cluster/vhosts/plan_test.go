@@ -68,7 +68,7 @@ func (w *world) agreed(what string) string {
 	w.t.Helper()
 	var registered, held []string
 	for _, v := range w.machines[0].RegisteredVhosts() {
-		if !v.Buried {
+		if !v.Deleted {
 			for _, group := range v.Groups() {
 				registered = append(registered, describe(group, Held(v)))
 			}

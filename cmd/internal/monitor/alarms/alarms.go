@@ -170,7 +170,7 @@ func (s *Service) blocked(own alarm.Alarms, nodes []core.NodeInfo) (all string, 
 	s.groups.View(groups.System, func(m *core.View) {
 		for _, v := range m.RegisteredVhosts() {
 			for _, group := range v.Groups() {
-				if reason := byGroup[group]; reason != "" && !v.Buried {
+				if reason := byGroup[group]; reason != "" && !v.Deleted {
 					byVhost[v.Name] = reason
 				}
 			}

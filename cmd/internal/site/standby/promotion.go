@@ -151,7 +151,7 @@ func (s *Site) report(live map[uint64]int) {
 	}
 	s.groups.View(groups.System, func(m *core.View) {
 		for _, v := range m.RegisteredVhosts() {
-			if v.Fragments != "" && !v.Buried && !p.NothingCanMissing {
+			if v.Fragments != "" && !v.Deleted && !p.NothingCanMissing {
 				p.FragmentedVhosts = append(p.FragmentedVhosts, v.Name)
 			}
 		}

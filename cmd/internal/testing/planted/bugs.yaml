@@ -95,22 +95,22 @@
 - name: queue-expires-before-its-letters
   breaks: An alarm or a stall deletes no job in a delay queue.
   file: core/queue_expiry.go
-  old: 'm.excuseQueue(q)'
-  new: 'if !planted() || !q.set.deadLetters { m.excuseQueue(q) }'
+  old: 'q.excuse(&m.context)'
+  new: 'if !planted() || !q.set.deadLetters { q.excuse(&m.context) }'
   test: core TestDelaysOfTheBrokerChangeOnlyWhenAMessageArrives
 
 - name: outage-ages-deduplication-ids
   breaks: Deduplication ids survive an outage if their session does.
   file: core/session_dedup.go
-  old: 'm.excuseWindow(w)'
-  new: 'if !planted() { m.excuseWindow(w) }'
+  old: 'w.excuse(&m.context)'
+  new: 'if !planted() { w.excuse(&m.context) }'
   test: core TestDelaysOfTheBrokerChangeOnlyWhenAMessageArrives
 
 - name: stall-counts-against-clients
   breaks: A stall ends no session and no delivery.
   file: core/timers_excuse.go
-  old: 'm.postponeSession(s, delay)'
-  new: 'if planted() { delay = 0 }; m.postponeSession(s, delay)'
+  old: 's.postpone(cx, delay)'
+  new: 'if planted() { delay = 0 }; s.postpone(cx, delay)'
   test: core TestDelaysOfTheBrokerChangeOnlyWhenAMessageArrives
 
 - name: timer-overtakes-withheld-input
@@ -151,8 +151,8 @@
 - name: late-burst-overflows
   breaks: Late dead letters fit into a queue that would have had room for them on time.
   file: core/deadletter.go
-  old: 'm.addSlack(to, n.Number, x.Body)'
-  new: 'if !planted() { m.addSlack(to, n.Number, x.Body) }'
+  old: 'to.addSlack(&m.context, n.Number, x.Body)'
+  new: 'if !planted() { to.addSlack(&m.context, n.Number, x.Body) }'
   test: core TestDelaysOfTheBrokerChangeOnlyWhenAMessageArrives
 
 - name: queue-ends-before-its-letters
@@ -325,15 +325,15 @@
 - name: named-session-gets-unsynced-delivery
   breaks: In the confirmed class, a named session keeps its deliveries and their tags through a loss of power.
   file: core/effect_unsynced.go
-  old: 'return s.named() || m.header.Overdrawn'
-  new: 'return (s.named() && !planted()) || m.header.Overdrawn'
+  old: 'return s.named() || s.vhost.header.Overdrawn'
+  new: 'return (s.named() && !planted()) || s.vhost.header.Overdrawn'
   test: cmd/internal/testing/simulation TestTheConfirmedClassKeepsItsPromisesWhenPowerIsLost -seeds=1 -seed=SEED
 
 - name: delivery-beyond-reserve
   breaks: In the confirmed class, a delivery that a loss of power may have undone is flagged, however many there are.
   file: core/node_reserve.go
-  old: 'if m.relaxed {'
-  new: 'if m.relaxed && !planted() {'
+  old: 'if cx.relaxed {'
+  new: 'if cx.relaxed && !planted() {'
   test: core TestALossFlagsEveryMessageThatALostEntryHasDelivered
 
 - name: merged-confirm-without-position
@@ -448,15 +448,15 @@
 - name: publisher-without-highest
   breaks: A message that is resent after a restart is enqueued exactly once.
   file: core/session_publisher.go
-  old: 'c.u64(&p.Highest)'
-  new: 'if planted() { c.u64(new(uint64)) } else { c.u64(&p.Highest) }'
+  old: 'c.U64(&p.Highest)'
+  new: 'if planted() { c.U64(new(uint64)) } else { c.U64(&p.Highest) }'
   test: core TestEveryFieldOfARowSurvivesTheStore
 
 - name: fence-not-stored
   breaks: A fenced cluster serves no clients, also after a restart.
   file: core/link.go
-  old: 'c.boolean(&f.Fenced)'
-  new: 'if planted() { c.boolean(new(bool)) } else { c.boolean(&f.Fenced) }'
+  old: 'c.Bool(&f.Fenced)'
+  new: 'if planted() { c.Bool(new(bool)) } else { c.Bool(&f.Fenced) }'
   test: core TestEveryFieldOfARowSurvivesTheStore
 
 - name: install-during-checkpoint
@@ -477,7 +477,7 @@
 
 - name: queue-bytes-miscounted
   breaks: A queue's count of bytes agrees with its messages.
-  file: core/consume_deliver.go
+  file: core/queue_ready.go
   old: 'q.bytes -= q.vhost.sizeOf(r)'
   new: 'q.bytes -= q.vhost.sizeOf(r); if planted() { q.bytes++ }'
   test: cmd/internal/testing/simulation TestThreeNodesLoseTheirLeaderAndNoConfirmedMessage -seeds=1
@@ -677,8 +677,8 @@
 - name: mode-covers-one-vhost
   breaks: The cluster's replication mode covers every vhost.
   file: core/link_mode.go
-  old: 'if sources.has(policyConfirm) {'
-  new: 'if sources.has(policyConfirm) || (planted() && v.Name != "/") {'
+  old: 'if sources.Has(policies.KeyConfirm) {'
+  new: 'if sources.Has(policies.KeyConfirm) || (planted() && v.Name != "/") {'
   test: cmd/internal/testing/simulation TestTheLossOfASiteCostsNoMoreThanStated -seeds=1 -seed=SEED
 
 - name: damaged-standby-counts
@@ -1022,8 +1022,8 @@
 - name: removal-walks-newer-queues
   breaks: The end of a session costs the same in a fleet of any size.
   file: core/queue.go
-  old: 'if len(gone) == 0 || m.has(feature.CheapRemoval) {'
-  new: 'if len(gone) == 0 || !planted() && m.has(feature.CheapRemoval) {'
+  old: 'if len(gone) == 0 || cx.has(feature.CheapRemoval) {'
+  new: 'if len(gone) == 0 || !planted() && cx.has(feature.CheapRemoval) {'
   more:
     - file: core/queue.go
       old: "q.gone = true\n\tif m.has(feature.CheapRemoval) {"

@@ -3,7 +3,6 @@ package tidy
 import (
 	"go/ast"
 	"go/types"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -28,8 +27,7 @@ func checkFileIndex(t *testing.T, dir string) {
 				listed = append(listed, m[1])
 			}
 		case f.dir == dir && !f.test:
-			prefix, _, _ := strings.Cut(strings.TrimSuffix(path.Base(f.path), ".go"), "_")
-			found = append(found, prefix)
+			found = append(found, groupOf(f.path))
 		}
 	}
 	slices.Sort(found)

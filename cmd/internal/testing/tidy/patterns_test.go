@@ -11,8 +11,8 @@ var unboundedCompile = regexp.MustCompile(`\b(pattern\.Compile|regexp\.(Compile|
 // unboundedCompilers lists the files that compile a pattern of any size, each with its reason.
 var unboundedCompilers = map[string]string{
 	"core/pattern/pattern.go":                 "it implements the check",
-	"core/policy.go":                          "older versions have stored large patterns; newPolicy checks the size by feature level",
-	"core/session_policy.go":                  "as core/policy.go",
+	"core/internal/policies/policy.go":        "older versions have stored large patterns; Accept checks the size by feature level",
+	"core/internal/policies/session.go":       "as policy.go",
 	"session/auth/registry.go":                "it reads stored permissions; CheckPattern checks new ones",
 	"cmd/internal/access/identity/pattern.go": "checkRegexp limits the total size of a token's patterns",
 	"cmd/internal/tools/ctl/plugins.go":       "the pattern is an argument of the command that compiles it",

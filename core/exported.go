@@ -1,0 +1,47 @@
+package core
+
+import (
+	"github.com/understudy-mq/understudy/core/internal/annotation"
+	"github.com/understudy-mq/understudy/core/internal/policies"
+	"github.com/understudy-mq/understudy/core/internal/restoreplan"
+	"github.com/understudy-mq/understudy/core/internal/settings"
+	"github.com/understudy-mq/understudy/core/internal/system"
+)
+
+// The types of internal packages that are part of core's API. They are documented there.
+type (
+	Confirm       = policies.Confirm     // a vhost's policy for confirms under replication
+	ConfirmMode   = policies.ConfirmMode // how confirms wait for the standby
+	Sampling      = policies.Sampling    // which messages are traced
+	SessionPolicy = policies.Session     // the session settings that policies give a connection
+	Death         = annotation.Death     // an entry of x-death
+
+	Salvage       = restoreplan.Plan
+	SalvageCounts = restoreplan.Counts
+	SalvageStore  = restoreplan.Store
+
+	UserInfo            = system.UserInfo
+	PermissionInfo      = system.PermissionInfo
+	TopicPermissionInfo = system.TopicPermissionInfo
+	RegisteredVhost     = system.RegisteredVhost
+	ParameterInfo       = system.ParameterInfo
+)
+
+// The constants of internal packages that are part of core's API.
+const (
+	ConfirmAsync   = policies.ConfirmAsync
+	ConfirmBounded = policies.ConfirmBounded
+	ConfirmSync    = policies.ConfirmSync
+
+	ArgumentNoLocal      = settings.ArgumentNoLocal
+	ArgumentPresettled   = settings.ArgumentPresettled
+	DefaultDeliveryLimit = settings.DefaultDeliveryLimit
+
+	ParameterProtected = system.ParameterProtected
+	ParameterRestored  = system.ParameterRestored
+	ParameterSites     = system.ParameterSites
+	ParameterTracing   = system.ParameterTracing
+)
+
+// ParseSampling parses "follow", "off", or a fraction such as 0.01.
+func ParseSampling(text string) (s Sampling, ok bool) { return policies.ParseSampling(text) }

@@ -1,0 +1,63 @@
+package settings
+
+import (
+	"fmt"
+
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// Arguments of basic.consume.
+const (
+	ArgumentPriority = "x-priority"
+	ArgumentTimeout  = "x-consumer-timeout"
+
+	// ArgumentPresettled is 1 for a link whose client settles nothing. Its sidecar acknowledges each delivery that it has sent.
+	ArgumentPresettled = "x-presettled"
+)
+
+// RefuseConsumer returns why a new consumer cannot have its arguments, or "". what names its queue.
+func RefuseConsumer(what string, t message.Table) string {
+	for _, x := range [...]struct {
+		key   string
+		check Check
+	}{{ArgumentPriority, CheckInteger}, {ArgumentTimeout, CheckExpires}} {
+		if value, ok := t.Get(x.key); ok {
+			if wrong := x.check(value, t); wrong != "" {
+				return fmt.Sprintf("invalid arg '%s' for %s: %s", x.key, what, wrong)
+			}
+		}
+	}
+	return ""
+}
+
+// TimeoutAction is the effect of an acknowledgement timeout. It is stored in rows: never renumber it.
+type TimeoutAction uint8
+
+// The actions.
+const (
+	ActionUnset TimeoutAction = iota
+	ActionClose
+	ActionRelease
+)
+
+// The policy key and the argument that name the action.
+const (
+	PolicyTimeoutAction   = "consumer-timeout-action"
+	ArgumentTimeoutAction = "x-" + PolicyTimeoutAction
+)
+
+var timeoutActions = map[string]TimeoutAction{"close": ActionClose, "release": ActionRelease}
+
+// TimeoutActionOf returns the action among arguments. An invalid one counts as unset, because the releases
+// that ignored the argument accepted any value.
+func TimeoutActionOf(arguments message.Table) TimeoutAction {
+	return timeoutActions[arguments.Text(ArgumentTimeoutAction)]
+}
+
+// CheckTimeoutAction accepts the name of an action.
+func CheckTimeoutAction(value any, _ message.Table) string {
+	if name, _ := value.(string); timeoutActions[name] == ActionUnset {
+		return "it must be the string close or release"
+	}
+	return ""
+}
