@@ -7,6 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/route"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
 type bindingRow struct {
@@ -225,6 +226,7 @@ func (m *Machine) applyUnbind(x *entry.Binding, kind entry.Kind) {
 // removeBinding removes a binding. An auto-delete exchange that loses its last binding is added to
 // m.doomed for deletion; one that never had a binding is therefore kept.
 func (m *Machine) removeBinding(v *vhost, b *binding) {
+	invariant.Check(!b.gone, "a binding is removed twice")
 	m.steps += stepsObject + len(b.Key) + len(b.Arguments)
 	args, err := message.ParseTable(b.Arguments)
 	if err == nil { // always, because the bind parsed the same arguments

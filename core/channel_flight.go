@@ -4,6 +4,7 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
 // A delivery enters and leaves the deliveries in flight of a channel here, so that the sums and the fingerprint follow.
@@ -25,6 +26,9 @@ func (m *Machine) fly(h *channel, q *queue, c *consumer, r ready.Ref, noAck bool
 		q.flying += q.vhost.sizeOf(&r)
 	}
 	tag = h.flight.Add(&m.tagPool, rec)
+	if invariant.Enabled {
+		invariant.Check(tag > h.LastTag, "a delivery tag is used again")
+	}
 	m.fingerprint += flightHash(h, tag, &rec)
 	if m.observer != nil {
 		m.observer.delivered(h, rec)
@@ -61,6 +65,9 @@ func (m *Machine) assign(q *queue, c *consumer, r ready.Ref) (tag uint64) {
 func (h *channel) takeFlight(cx *context, tag uint64) (ledger.Record, *queue) {
 	cx.steps += stepsDelivery
 	r, _ := h.flight.Take(&cx.tagPool, tag)
+	if invariant.Enabled {
+		invariant.Check(r.Number != 0, "a delivery ends that is not in flight")
+	}
 	cx.fingerprint -= flightHash(h, tag, &r)
 	cx.touchInline(h, &h.meta)
 	v := h.session.vhost
@@ -100,6 +107,9 @@ func (h *channel) settledOne(cx *context, c *consumer, r *ledger.Record) {
 	if r.Consumer == 0 {
 		return
 	}
+	if invariant.Enabled {
+		invariant.Check(h.InFlight > 0 && (c == nil || c.InFlight > 0), "a settled delivery was not counted")
+	}
 	full := h.Limit > 0 && h.InFlight-h.Owed >= h.Limit
 	h.InFlight--
 	if full && h.InFlight-h.Owed >= h.Limit && cx.has(feature.WorkBudget) {
@@ -119,6 +129,7 @@ func (h *channel) settledOne(cx *context, c *consumer, r *ledger.Record) {
 
 // clearFlight frees a channel's empty ledger. Its tags begin again, except in a named session.
 func (h *channel) clearFlight(cx *context) {
+	invariant.Check(h.flight.Len() == 0, "a channel forgets deliveries in flight")
 	h.flight.Clear(&cx.tagPool)
 	if h.session.parks() {
 		h.flight.Loaded(h.LastTag)

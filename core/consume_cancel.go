@@ -7,6 +7,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
 // removeConsumers ends the consumers of a list, in the given order. Their deliveries stay with
@@ -54,6 +55,7 @@ func (m *Machine) chargeUnlisting(steps int) {
 
 // removeConsumer ends a consumer. The caller removes it from the list of its channel.
 func (m *Machine) removeConsumer(c *consumer) {
+	invariant.Check(!c.gone, "a consumer is removed twice")
 	q := c.queue
 	m.steps += stepsObject
 	q.leave(c)

@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
 // Commands that are each within budget must not add up to a stall. Once a vhost has used its share
@@ -347,6 +348,7 @@ func (m *Machine) resumeFirst(x *deferredCommand) (steps int) {
 }
 
 func (m *Machine) endDeferred(x *deferredCommand) {
+	invariant.Check(!x.gone, "a deferred command ends twice")
 	v := x.vhost
 	l := v.lines[x.Session]
 	copy(l[1:], l[:slices.Index(l, x)]) // only fan-outs can be ahead of x

@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
 // Four kinds of message wait before they are enqueued: one with an x-delay header at an
@@ -164,6 +165,7 @@ func (m *Machine) addDelay(v *vhost, row delayedRow) *delayed {
 
 // end ends a message's wait.
 func (x *delayed) end(cx *context) {
+	invariant.Check(!x.gone, "a delayed message ends twice")
 	cx.steps += stepsObject
 	x.vhost.countLetter(x, -1)
 	x.vhost.countDelayed(x, -1)

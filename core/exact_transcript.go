@@ -7,6 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
 // The transcript of an exact session numbers its effects, and keeps them until the client has received them.
@@ -292,6 +293,9 @@ func (t *transcript) finishSeal(cx *context) {
 
 // transcribe numbers an effect, and appends it to a page of the current entry.
 func (t *transcript) transcribe(cx *context, e *Effect) {
+	if invariant.Enabled {
+		invariant.Check(!t.gone, "an effect enters the transcript of an ended session")
+	}
 	t.Last++
 	e.Numbered = true
 	e.Sequence = uint32(t.Last)

@@ -3,6 +3,7 @@ package core
 import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
 // gapWide and gapNarrow are how far 64-bit and 32-bit counters jump at a promotion, so that numbers
@@ -41,6 +42,7 @@ func (m *Machine) applyLinkPromote(x *entry.LinkPromote) {
 	m.nowhere.List = m.nowhere.List[:0]
 	m.beginPromoted(x.Generation.Number, x.Switch)
 	m.fx = fx
+	invariant.Check(len(m.nodes) == 0 && !m.fence.Holds(), "a promoted group keeps nodes of the former primary, or a fence")
 	// Replayed entries have no effects. Without this, a node would drop the first events.
 	fx.Rebound = true
 	m.linked(x.Kind(), "")

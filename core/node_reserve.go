@@ -4,6 +4,7 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
 // After a loss of power, the surviving state must tell which messages the lost entries can have
@@ -40,6 +41,9 @@ func (q *queue) drawReserve(cx *context, r *ready.Ref) {
 	if !q.vhost.isFresh(cx, r) { // a fresh message would be lost together with this entry
 		if q.ReserveLeft == 0 {
 			q.renewReserve(cx)
+		}
+		if invariant.Enabled {
+			invariant.Check(q.ReserveLeft > 0, "a message leaves its queue without a reserve")
 		}
 		q.ReserveLeft--
 	}

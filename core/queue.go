@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
 // queueRow is the replicated part of a queue, apart from its messages.
@@ -550,6 +551,7 @@ func (v *vhost) unlistQueues(cx *context, gone []*queue) {
 
 // dissolveQueue deletes a queue. The caller must pass it to unlistQueues afterwards.
 func (m *Machine) dissolveQueue(q *queue) {
+	invariant.Check(!q.gone, "a queue is deleted twice")
 	if m.observer != nil {
 		m.observer.deleting(q)
 		defer delete(m.observer.removals, q)
@@ -604,6 +606,7 @@ func (m *Machine) dissolveQueue(q *queue) {
 		m.unnamed(q)
 	}
 	q.gone = true
+	invariant.Check(q.ready.Len() == 0 && q.consumers.len() == 0, "a deleted queue keeps messages or consumers")
 	if m.has(feature.CheapRemoval) {
 		v.queues.tidy()
 	}

@@ -1,11 +1,17 @@
 package core
 
-import "github.com/understudy-mq/understudy/core/internal/ready"
+import (
+	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/internal/invariant"
+)
 
 // A message enters and leaves the ready messages of a queue here, so that its sums and the fingerprint follow.
 
 // enqueue adds a new or requeued message to the ready messages of a queue.
 func (q *queue) enqueue(cx *context, r ready.Ref) {
+	if invariant.Enabled {
+		invariant.Check(!q.gone && r.Number != 0, "a message enters a deleted queue, or has no number")
+	}
 	q.ready.Push(&cx.queuePool, r)
 	q.vhost.ready++
 	cx.steps += stepsCopy
@@ -35,6 +41,9 @@ func (q *queue) takeFrom(cx *context, lane *ready.List) ready.Ref {
 
 // taken updates the counts and the fingerprint after a ready message was removed from its queue.
 func (q *queue) taken(cx *context, r *ready.Ref) {
+	if invariant.Enabled {
+		invariant.Check(q.vhost.ready > 0 && q.bytes >= q.vhost.sizeOf(r), "a ready message was not counted")
+	}
 	q.vhost.ready--
 	cx.steps += stepsVisit
 	cx.fingerprint -= readyHash(q, r)

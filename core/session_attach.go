@@ -7,6 +7,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
 // applyAttach opens a session for a connection. Without a key the session is anonymous and ends
@@ -247,6 +248,7 @@ func (s *session) tellClosed(cx *context, text string) {
 
 // end closes a session's channels, deletes its exclusive queues and removes the session.
 func (m *Machine) end(s *session, how ending) {
+	invariant.Check(!s.gone && m.session[s.ID] == s, "a session ends twice")
 	s.endWait(&m.context)
 	m.steps += stepsObject
 	m.closeChannels(s, how, false)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
 // bucketShift sets the size of the buckets in which references to the log are counted: 16 entries,
@@ -87,6 +88,9 @@ func (l *Counts) Remove(loc uint64, size uint32) {
 		at := &l.buckets[b-l.base]
 		at.references--
 		at.bytes -= int64(size)
+		if invariant.Enabled {
+			invariant.Check(at.references >= 0 && at.bytes >= 0, "a reference to the log ends that was not counted")
+		}
 	}
 }
 

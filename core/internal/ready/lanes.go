@@ -1,6 +1,10 @@
 package ready
 
-import "math/bits"
+import (
+	"math/bits"
+
+	"github.com/understudy-mq/understudy/internal/invariant"
+)
 
 // A lane is a list of ready messages. A queue has one, or with x-max-priority one per priority. A
 // requeued message returns to its original position in its lane.
@@ -113,6 +117,9 @@ func (l *Lanes) Push(p *Pool, r Ref) {
 
 // Pop takes the first message of a lane.
 func (l *Lanes) Pop(p *Pool, from *List) Ref {
+	if invariant.Enabled {
+		invariant.Check(l.n > 0 && from.Len() > 0, "a message is taken from an empty lane")
+	}
 	l.n--
 	r := from.Pop(p)
 	if l.more != nil && from.Len() == 0 {

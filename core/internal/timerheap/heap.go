@@ -1,6 +1,9 @@
 package timerheap
 
-import "github.com/understudy-mq/understudy/core/internal/codec"
+import (
+	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/internal/invariant"
+)
 
 // Timer is an object's place in the heap.
 type Timer[T any] struct {
@@ -74,6 +77,9 @@ func (h *Heap[T]) Set(t *Timer[T], at int64) {
 }
 
 func (h *Heap[T]) remove(t *Timer[T]) {
+	if invariant.Enabled {
+		invariant.Check(h.Has(t), "a timer is removed from a heap that lacks it")
+	}
 	i, last := t.place-1, len(h.heap)-1
 	moved := h.heap[last]
 	h.heap[last] = nil
