@@ -34,12 +34,15 @@ func (f *finder) calls(n ast.Node, name *regexp.Regexp) bool {
 
 // onlyReports reports whether a node does nothing but log, assert or word an error.
 func (f *finder) onlyReports(n ast.Node) bool {
-	s, ok := n.(*ast.IfStmt)
-	if !ok || s.Init != nil || s.Else != nil {
-		return f.calls(n, reporting)
+	switch n := n.(type) {
+	case *ast.BlockStmt:
+		return !slices.ContainsFunc(n.List, func(s ast.Stmt) bool { return !f.onlyReports(s) })
+	case *ast.RangeStmt:
+		return f.onlyReports(n.Body)
+	case *ast.IfStmt:
+		return n.Init == nil && n.Else == nil && (types.ExprString(n.Cond) == "invariant.Enabled" || f.onlyReports(n.Body))
 	}
-	acts := func(s ast.Stmt) bool { return !f.onlyReports(s) }
-	return types.ExprString(s.Cond) == "invariant.Enabled" || !slices.ContainsFunc(s.Body.List, acts)
+	return f.calls(n, reporting)
 }
 
 func (f *finder) visitTyped(n ast.Node) {

@@ -101,8 +101,10 @@ func choose(all []mutants.Mutant) ([]mutants.Mutant, error) {
 		if err != nil {
 			return nil, err
 		}
-		earlier := string(text)
-		chosen = slices.DeleteFunc(chosen, func(m mutants.Mutant) bool { return !strings.Contains(earlier, m.String()+": survives") })
+		earlier := regexp.MustCompile(`\.go:\d+: `).ReplaceAllString(string(text), ".go ") // the lines may have moved
+		chosen = slices.DeleteFunc(chosen, func(m mutants.Mutant) bool {
+			return !strings.Contains(earlier, m.File+" "+m.Change+": survives")
+		})
 	}
 	if *sample > 0 && *sample < len(chosen) {
 		fmt.Printf("choosing %d of %d mutants\n", *sample, len(chosen))

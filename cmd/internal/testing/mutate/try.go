@@ -123,7 +123,8 @@ func (t *trial) notices(m mutants.Mutant) bool {
 	}
 	var affordable []passedTest
 	left := *effort
-	for _, test := range slices.SortedFunc(slices.Values(t.reaching[m.ID]), func(a, b passedTest) int { return cmp.Compare(cost(a), cost(b)) }) {
+	slices.SortFunc(t.reaching[m.ID], func(a, b passedTest) int { return cmp.Compare(cost(a), cost(b)) })
+	for _, test := range t.reaching[m.ID] {
 		if test.cpu <= left {
 			affordable = append(affordable, test)
 			left -= test.cpu

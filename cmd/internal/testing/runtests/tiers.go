@@ -92,7 +92,8 @@ func (r rest) names(dirs []string) (names []string) {
 func (r rest) short(existing inventory) inventory {
 	short := inventory{}
 	for dir, tests := range existing {
-		short[dir] = slices.DeleteFunc(slices.Clone(tests), func(test string) bool { return r.whole[dir] || slices.Contains(r.tests[dir], test) })
+		listed := func(test string) bool { return r.whole[dir] || slices.Contains(r.tests[dir], test) }
+		short[dir] = slices.DeleteFunc(slices.Clone(tests), listed)
 	}
 	return short
 }
