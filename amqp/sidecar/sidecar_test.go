@@ -19,7 +19,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/simnet"
 )
 
-// Package cmd/internal/testing/sidecartest has the tests that need a node.
+// Package cmd/internal/testing/sidecartest has the tests that need a whole node.
 
 func must[T any](value T, err error) T {
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 // appliers lists the packages that may have a core.Machine, each with the entries that it applies.
 var appliers = map[string]string{
 	"core/store":                     "the log of a running group",
+	"amqp/internal/brokertest":       "those of tests",
 	"core/coretest":                  "those of tests",
 	"cmd/internal/admin/definitions": "an import, on a scratch machine",
 	"cmd/internal/monitor/timeline":  "old entries, on a copy of the state",
