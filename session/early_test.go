@@ -11,10 +11,14 @@ import (
 )
 
 // previewingGroup is a group in which no step changes anything.
-type previewingGroup struct{ fakeGroup }
+type previewingGroup struct {
+	fakeGroup
+	changes bool   // a step would change something after all
+	basis   uint64 // of every answer
+}
 
-func (*previewingGroup) Preview(core.PreviewRequest) core.Preview {
-	return core.Preview{Supported: true, OK: true}
+func (g *previewingGroup) Preview(core.PreviewRequest) core.Preview {
+	return core.Preview{Supported: true, OK: !g.changes, Basis: g.basis, Counts: [][2]uint32{{3, 1}, {4, 2}}}
 }
 
 // earlyClient is a client that was admitted early, and whose attach is submitted but not applied.

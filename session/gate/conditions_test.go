@@ -9,6 +9,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/facts"
 )
 
 // summarized is a group that has applied entry 10, and whose state the test sets directly.
@@ -294,4 +295,91 @@ func TestAHeldEffectDelaysOnlyItsOwnChannelUnlessTheSessionIsExact(t *testing.T)
 	if len(*passed) != 1 || (*passed)[0].Channel != 2 {
 		t.Errorf("these effects have passed: %+v", *passed)
 	}
+}
+
+// A promotion counts as lossless only for the confirms since that time.
+func TestAnyBreakRestartsTheTimeOfSynchronousReplication(t *testing.T) {
+	facts.Table{
+		"b b":          "map[/:2s other:2s]",
+		"c":            "map[/:0s other:0s]",
+		"c b":          "map[/:1s other:1s]",
+		"b degraded":   "map[]",
+		"degraded b b": "map[/:2s other:2s]",
+	}.Check(t, func(situation string) string {
+		g, _ := gateWith(syncPolicy, core.Confirm{Vhost: "other", Mode: core.ConfirmSync},
+			core.Confirm{Vhost: "free", Mode: core.ConfirmBounded})
+		now := testNow
+		g.gate.o.Now = func() time.Time { return now }
+		for word := range facts.Words(situation) {
+			g.link.Confirms, g.link.ConfirmsFor = entry.GateUp, word
+			if word == "degraded" {
+				g.link.Confirms, g.link.ConfirmsFor = entry.GateDegraded, "b"
+			}
+			g.set(now)
+			now = now.Add(time.Second)
+		}
+		ages := g.gate.SynchronousFor(1, "b")
+		delete(ages, unknownVhost)
+		return facts.Result(ages)
+	})
+}
+
+func TestOnlyAnEligibleStandbyThatIsPresentAndHasCaughtUpReplacesTheSynchronousOne(t *testing.T) {
+	facts.Table{
+		"c=10": "c", "c=9 d=10": "d", "a=10 c=10": "c", "c=10 silent": "", "c=10 eligible": "",
+	}.Check(t, func(situation string) string {
+		g, _ := gateWith(syncPolicy)
+		x, now := g.gate, testNow
+		x.o.Eligible = func(name string) bool { return name > "b" }
+		for word, value := range facts.Words(situation) {
+			switch word {
+			case "silent":
+				now = now.Add(silentAfter)
+			case "eligible":
+				x.o.Eligible = func(name string) bool { return name != "" }
+			default:
+				x.Covered(word, 1, value.Number())
+				x.Covered(word, systemGroup, 10)
+			}
+		}
+		return g.replacement(now)
+	})
+}
+
+func TestAnEarlyAnswerWaitsForEveryStandbyThatCouldTakeOver(t *testing.T) {
+	facts.Table{
+		"":                    "true true",
+		"off":                 "false false",
+		"off guarded":         "true true",
+		"off unknown":         "true false",
+		"rival=10":            "true true",
+		"rival=9":             "true false",
+		"rival=10 silent":     "true false",
+		"rival=9 guarded":     "true true", // only the guard's standby is promoted without force
+		"promotable=b silent": "true true",
+	}.Check(t, func(situation string) string {
+		g, _ := gateWith(syncPolicy)
+		x := g.gate
+		x.Covered("b", 1, 10)
+		x.Covered("c", systemGroup, 10)
+		for word, value := range facts.Words(situation) {
+			switch word {
+			case "off":
+				g.link.Confirms = entry.GateOff
+			case "guarded":
+				g.link.Guard.Number = 1
+			case "unknown":
+				g.unknown = true
+			case "rival":
+				x.Covered("c", 1, value.Number())
+				x.o.Promotable = func() string { return "c" }
+			case "promotable":
+				x.o.Promotable = func() string { return string(value) }
+			case "silent":
+				x.standbys["c"].heard = testNow.Add(-earlySilence - 1)
+			}
+		}
+		g.rival = g.findRival()
+		return facts.Result(x.StandbyHas(1, 10))
+	})
 }

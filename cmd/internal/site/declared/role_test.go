@@ -175,3 +175,23 @@ func TestAnEmptySiteFollowsOnlyASinglePrimary(t *testing.T) {
 		t.Errorf("beside a primary that has missed a promotion, the role is %+v", role)
 	}
 }
+
+func TestNoNodeRecoversBesideAWorkingClusterOrInTheSurvivorsPlace(t *testing.T) {
+	for _, c := range []struct {
+		east, cluster string // of this node
+		survivor      uint64
+		want          Action
+	}{
+		{"leaderless standby empty empty empty", "c", 1, Start},
+		{"leaderless standby empty empty empty", "former", 1, Leave},
+		{"leaderless empty empty", "c", 2, Wait},
+		{"leaderless leaderless empty empty", "c", 1, Recover}, // half is no majority
+		{"leaderless leaderless empty", "former", 1, Recover},  // nor do the members of another cluster count
+	} {
+		s := surveyBy("east1", c.east, "empty")
+		s.Self.Cluster = c.cluster
+		if role := s.RoleInRecovery(c.survivor); role.Action != c.want {
+			t.Errorf("%+v: the role is %+v", c, role)
+		}
+	}
+}

@@ -41,6 +41,7 @@ func TestANewClusterReplacesOnlyThoseOfItsOwnSite(t *testing.T) {
 		{Site{Name: "slough", Links: []string{"b1"}}, "axc"},
 		{Site{Paired: true, Links: []string{"b1"}}, "axc"},
 		{Site{Links: []string{"c1"}}, "abx"},
+		{Site{Name: "dublin", Links: []string{"b1"}, Paired: true}, "abx"},
 		{Site{Name: "paris", Links: []string{"c1"}}, "abcx"},
 		{Site{Formers: []string{"b"}}, "axc"},
 		{Site{Formers: []string{"old"}}, "axc"},
