@@ -158,7 +158,8 @@ func TestARescueCopiesEachWholePublishAndTransactionOnce(t *testing.T) {
 		"begin9,body4 STORED DROP body5 COPY":                            "0 partial 1",
 		"begin9,body4 close begin9,body4 body5 COPY":                     "1 open,piece4+,piece5,close",
 
-		"select,message,message,commit,message,commit COPY": "3 open,select,message!,message!,commit,close,open,select,message!,commit,close",
+		"select,message,message,commit,message,commit COPY": "3 " +
+			"open,select,message!,message!,commit,close,open,select,message!,commit,close",
 
 		"message,select,message COPY":                               "1 open,message!,close",
 		"select,message,rollback,message,commit COPY":               "1 open,select,message!,commit,close",

@@ -138,7 +138,8 @@ func (x *script) step(step string) {
 		for i := range facts.Value(argument).Duration() / time.Second {
 			x.now = x.now.Add(time.Second)
 			said := len(x.said)
-			if x.pass(Tick{}); len(x.said) > said {
+			x.pass(Tick{})
+			if len(x.said) > said {
 				x.said[said] = fmt.Sprintf("@%ds %v", i+1, x.said[said])
 			}
 		}

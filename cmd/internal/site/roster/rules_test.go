@@ -174,7 +174,8 @@ func TestAListFromBeforeItsPrimarysPromotionShowsThatAsNoStandby(t *testing.T) {
 	if _, found := l.Promotion("a", entry.Generation{}); found {
 		t.Error("another primary's promotion counts")
 	}
-	if l.Lead(Site{Cluster: "d"}, entry.Generation{Number: 1}, &Promotion{Former: "c"}); clusters(l) != "d" {
+	l.Lead(Site{Cluster: "d"}, entry.Generation{Number: 1}, &Promotion{Former: "c"})
+	if clusters(l) != "d" {
 		t.Errorf("the standbys of a newer generation are still listed: %+v", l)
 	}
 }
