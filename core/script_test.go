@@ -4,9 +4,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/cockroachdb/datadriven"
-
-	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/coretest"
 	"github.com/understudy-mq/understudy/core/entry"
 )
@@ -19,25 +16,8 @@ func TestScripts(t *testing.T) {
 		t.Fatalf("no scripts: %v", err)
 	}
 	for _, path := range paths {
-		t.Run(filepath.Base(path), func(t *testing.T) {
-			d := coretest.New(t)
-			datadriven.RunTest(t, path, func(t *testing.T, x *datadriven.TestData) string {
-				if x.Cmd == "setup" {
-					d = beginScript(t, x)
-				}
-				return d.Script(x)
-			})
-		})
+		t.Run(filepath.Base(path), func(t *testing.T) { coretest.RunScript(t, path, nil) })
 	}
-}
-
-func beginScript(t *testing.T, x *datadriven.TestData) *coretest.Driver {
-	d := coretest.New(t)
-	if x.HasArg("released") {
-		d = coretest.NewReleased(t)
-	}
-	d.Audit = (*core.Machine).Audit
-	return d
 }
 
 // The scripts must print the same output with a restart, a leader change, or both before every
@@ -65,14 +45,7 @@ func TestScriptsPrintTheSameAcrossRestartsAndLeaderChanges(t *testing.T) {
 		}
 		for _, script := range scripts {
 			t.Run(name+"/"+script, func(t *testing.T) {
-				var d *coretest.Driver
-				datadriven.RunTest(t, filepath.Join("testdata", script+".txt"), func(t *testing.T, x *datadriven.TestData) string {
-					if d == nil || x.Cmd == "setup" {
-						d = beginScript(t, x)
-						d.Interrupt = func() { interrupt(d) }
-					}
-					return d.Script(x)
-				})
+				coretest.RunScript(t, filepath.Join("testdata", script+".txt"), interrupt)
 			})
 		}
 	}

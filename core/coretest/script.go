@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"testing"
 
 	"github.com/cockroachdb/datadriven"
 
@@ -514,4 +515,23 @@ func (d *Driver) registry() string {
 		fmt.Fprintf(&out, "held: %s id=%s type=%q\n", v.Name, v.ID, v.QueueType)
 	}
 	return out.String()
+}
+
+// RunScript runs a file of scripts. Each setup starts a case with a new state machine, which is audited after
+// every entry. interrupt, unless it is nil, runs before every entry.
+func RunScript(t *testing.T, path string, interrupt func(*Driver)) {
+	var d *Driver
+	datadriven.RunTest(t, path, func(t *testing.T, x *datadriven.TestData) string {
+		if d == nil || x.Cmd == "setup" {
+			d = New(t)
+			if x.HasArg("released") {
+				d = NewReleased(t)
+			}
+			d.Audit = (*core.Machine).Audit
+			if interrupt != nil {
+				d.Interrupt = func() { interrupt(d) }
+			}
+		}
+		return d.Script(x)
+	})
 }

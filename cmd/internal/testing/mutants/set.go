@@ -75,10 +75,14 @@ func (s *Set) read(name string) error {
 	return err
 }
 
-// AddStateMachine lists the mutants of all packages that count the state machine's steps. It needs no
+// stateMachine has the packages that count the state machine's steps, or have its rules.
+var stateMachine = strings.Fields(`core core/pattern core/selector core/internal/route core/internal/annotation
+	core/internal/arrival core/internal/groupkey core/internal/policies core/internal/settings core/internal/system`)
+
+// AddStateMachine lists the mutants of the packages in stateMachine. It needs no
 // types, so that it also works on the code of a release.
 func (s *Set) AddStateMachine(kinds Kind) error {
-	for _, dir := range []string{"core", "core/internal/route", "core/pattern", "core/selector"} {
+	for _, dir := range stateMachine {
 		names, _ := fs.Glob(os.DirFS(s.root), dir+"/*.go") // the pattern is valid
 		for _, name := range slices.DeleteFunc(names, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
 			if err := s.read(name); err != nil {
