@@ -1026,8 +1026,8 @@
   new: 'if len(gone) == 0 || !planted() && cx.has(feature.CheapRemoval) {'
   more:
     - file: core/queue.go
-      old: "q.gone = true\n\tif m.has(feature.CheapRemoval) {"
-      new: "q.gone = true\n\tif !planted() && m.has(feature.CheapRemoval) {"
+      old: "if m.has(feature.CheapRemoval) {\n\t\tv.queues.tidy()"
+      new: "if !planted() && m.has(feature.CheapRemoval) {\n\t\tv.queues.tidy()"
   test: core TestWorkIsBounded
 
 - name: wills-pass-alarm
