@@ -112,6 +112,8 @@ func (r *rig) do(word string, value facts.Value) {
 		returned(exists)
 	case "sent":
 		returned(s.Sent(0, int(value.Number())))
+	case "keep":
+		s.app.Keep(int64(value.Number()))
 	case "stored":
 		r.stored <- value != "never"
 	case "answer":
@@ -166,12 +168,14 @@ func TestASessionPromisesOnlyWhatANodeHasStored(t *testing.T) {
 		"whole piece=a piece=b memory publish=last memory": "expect(3,true) expect(3,false) memory:2 >basic.publish >a >b >last memory:0",
 		"whole piece=a publish=m memory":                   "expect(3,true) >basic.publish >m memory:1",
 		"whole piece=a detach-link memory":                 "expect(3,true) memory:0",
+		"sent=10 keep=30 sent=0":                           "sent:false release:20 release:10 sent:false",
 		"whole piece=a detach memory":                      "expect(3,true) >EOF memory:0",
 		"sent=99 sent=100 memory sent=0 sent=0 memory":     "sent:false sent:true memory:100 credit sent:false sent:false memory:0",
 	}.Check(t, func(situation string) (result string) {
 		replay.Test(t, func(t *testing.T) {
 			r := &rig{got: make(chan string, 99), stored: make(chan bool, 1)}
 			a := NewApplication(new(net.TCPConn), Memory{Input: &r.memory, Output: &r.memory, Share: func() int { return 100 }})
+			a.memory.Release = func(bytes int64) { r.note(fmt.Sprint("release:", bytes)) }
 			a.ReadAhead, a.Close = func() func() { return func() {} }, func(*session.Error) { r.note("give-up") }
 			r.s, r.pipe = a.NewSession()
 			if err := r.s.Attach(r, r); err != nil {

@@ -88,6 +88,8 @@ func (x *script) run(step string) string {
 		}
 		x.sessions[name] = x.s
 		x.step("Opened HearsBlocked")
+	}
+	if x.s != nil && x.s.phase == Opening && step != "Stop" { // only a stop may precede the first link
 		x.step("Greeting")
 		x.step("Resumed")
 		x.pass(&Marked{Earlier: new(Batch), Pieces: !x.whole})

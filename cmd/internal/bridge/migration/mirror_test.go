@@ -53,7 +53,7 @@ func grantAll(l net.Listener, report func(request string)) {
 }
 
 // brokers has the objects at RabbitMQ (R) and here (H). q is a durable queue, t a transient one, and a one that deletes itself.
-// x and y are exchanges, and x>q is a binding.
+// d is durable and deletes itself. x and y are exchanges, e is one that deletes itself, and x>q is a binding.
 type brokers struct {
 	objects   [2][]string
 	consumers string
@@ -61,7 +61,7 @@ type brokers struct {
 }
 
 func (b *brokers) survey(p *pair) *survey {
-	s := &survey{begun: time.Now(), selected: map[string]bool{"q": true, "t": true, "a": true}}
+	s := &survey{begun: time.Now(), selected: map[string]bool{"q": true, "t": true, "a": true, "d": true}}
 	status := routeStatus{counted: true, towards: neither}
 	for at, names := range b.objects {
 		t := newTopology()
@@ -72,9 +72,10 @@ func (b *brokers) survey(p *pair) *survey {
 			case binds:
 				t.bindings[x], t.byQueue[to] = true, append(t.byQueue[to], x)
 			case s.selected[name]:
-				t.queues[name] = &queue{Name: name, Durable: name == "q", AutoDelete: name == "a", Messages: b.messages}
+				t.queues[name] = &queue{Name: name, Durable: strings.Contains("qd", name), AutoDelete: strings.Contains("ad", name)}
+				t.queues[name].Messages = b.messages
 			default:
-				t.exchanges[name] = &exchange{Name: name, Type: "direct", Durable: true}
+				t.exchanges[name] = &exchange{Name: name, Type: "direct", Durable: true, AutoDelete: name == "e"}
 			}
 		}
 		s.at[at] = t
@@ -176,6 +177,9 @@ func TestTheMirrorCopiesWhatIsNewAndRepeatsOnlyADeletionThatItHasWatched(t *test
 		"R=a | H=a consumers=H | consumers= -R=a | |": "",
 		"R=t | H=t -R=t | |":                          "H:queue.delete-if-empty",
 		"R=t | H=t -R=t messages | |":                 "",
+		"R=d | H=d -R=d | |":                          "H:queue.delete-if-empty",
+		"both=x,e,x>e | -R=x>e | |":                   "H:exchange.unbind",
+		"both=x,e R=x>e | H=x>e | -H=x>e |":           "H:exchange.bind",
 		"R=q | H=q -R=q | |":                          "",
 		"R=a | H=a | -H=a |":                          "H:queue.declare",
 		"R=t | H=t | -H=t |":                          "",

@@ -3,6 +3,7 @@ package rejoin
 import (
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -143,6 +144,28 @@ func TestNoNodeTakesThePlaceOfAFounderThatIsStillAMember(t *testing.T) {
 					t.Errorf("with the founder %d, node %d may found: %v, at revision %d", first, n.Self(), may, revision)
 				}
 			}
+		}
+	})
+}
+
+func TestAReportSaysThatItsSiteServesOnlyIfTheListIsItsOwn(t *testing.T) {
+	withService(t, nil, func(t *testing.T, _ *groupstest.Cluster, s *Service) {
+		for _, c := range []struct{ primary, body, want string }{
+			{"other", "{", "does not describe a site"},
+			{"other", `{"site":{"cluster":"b"}}`, "malformed"},
+			{"other", "{}", `"primary":"other"`},
+			{groupstest.ClusterID, "{}", `"serves":true`},
+		} {
+			lead := func(l *roster.List) { l.Lead(roster.Site{Cluster: c.primary}, entry.Generation{}, nil) }
+			check(t, s.roster.Change(t.Context(), lead))
+			w := httptest.NewRecorder()
+			s.serveSites(w, httptest.NewRequest(http.MethodPost, sitesRoute, strings.NewReader(c.body)), true)
+			if got := w.Body.String(); !strings.Contains(got, c.want) || (c.primary == "other" && strings.Contains(got, "serves")) {
+				t.Errorf("%+v: the answer is %s", c, got)
+			}
+		}
+		if shared := s.shareAddresses(struct{}{}); shared.Cluster != "" {
+			t.Errorf("a node that has not rejoined shares %+v", shared)
 		}
 	})
 }

@@ -16,7 +16,7 @@ var safetyCode = strings.Fields(`
 	amqp/sidecar amqp/internal/tunnel amqp/internal/exact amqp/v091/exact*
 	cmd/internal/site cmd/internal/cluster cmd/internal/bridge/migration cmd/internal/host/datadir
 	cmd/internal/node/leave.go cmd/internal/admin/management/placement.go cmd/internal/admin/management/streamgaps.go
-	:!cmd/internal/site/lastbackup :!cmd/internal/site/s3auth :!cmd/internal/site/visitors
+	:!core/audit* :!cmd/internal/site/lastbackup :!cmd/internal/site/s3auth :!cmd/internal/site/visitors
 	:!*_test.go :!*test/* :!*/testdata/* :!*/example/*`)
 
 // change has the numbers of the new lines of each Go file. A file that git does not know yet has none, and is new as a whole.
