@@ -119,7 +119,7 @@ func removeStandbyCommand() *cobra.Command {
 		}
 		var l api.Link
 		if c.Fetch("/api/link", &l) == nil && len(l.Roster) > 1 {
-			return c.result(struct{}{}, "The former primary is removed, and automatic failover is off. The standbys with tokens stay.")
+			return c.result(struct{}{}, "The former primary is removed, and automatic failover is off. The other standbys stay.")
 		}
 		return c.result(struct{}{}, "This cluster has no standby now, and automatic failover is off.")
 	})

@@ -222,6 +222,7 @@ type WitnessSettings struct {
 // SitesSettings declare the deployment's sites and their protection.
 type SitesSettings struct {
 	Sites             string  `yaml:"sites" as:"sites"` // SITE=HOST:LINKPORT,...
+	FormerHosts       string  `yaml:"former-hosts" as:"names"`
 	SitesSecretFile   string  `yaml:"sites-secret-file" as:"path"`
 	ReplicationMode   string  `yaml:"replication-mode" as:"choice"` // "" leaves it to the commands, as do Failover and BackupTo
 	ReplicationOnLoss string  `yaml:"replication-on-loss"`
@@ -233,6 +234,7 @@ type SitesSettings struct {
 type BackupSettings struct {
 	BackupTo                string `yaml:"backup-to"`
 	BackupKeep              int    `yaml:"backup-keep"`
+	KeepsDefault            bool   `yaml:"-"` // backup-keep is given, with the value of its default
 	BackupEncryptTo         string `yaml:"backup-encrypt-to" as:"keys"`
 	BackupS3Endpoint        string `yaml:"backup-s3-endpoint" as:"url"`
 	BackupS3Region          string `yaml:"backup-s3-region"`

@@ -41,6 +41,8 @@ const (
 func (c *Config) bindDeclared(f *pflag.FlagSet) {
 	f.StringVar(&c.Sites, "sites", c.Sites,
 		"link addresses of all sites' nodes, as SITE=HOST:PORT,...; an empty node asks them for its role, and the first site founds")
+	f.StringVar(&c.FormerHosts, "former-hosts", c.FormerHosts,
+		"hosts that have left --sites and may still have data; while there are any, no cluster is founded, restored or recovered")
 	f.StringVar(&c.SitesSecretFile, "sites-secret-file", c.SitesSecretFile,
 		"file with a random secret of at least 32 characters, with which the nodes of --sites trust each other")
 	f.StringVar(&c.ReplicationMode, "replication-mode", c.ReplicationMode, "sync, bounded or async, as for 'standby mode'")
@@ -51,7 +53,7 @@ func (c *Config) bindDeclared(f *pflag.FlagSet) {
 		"how long the primary must be unreachable before the standby takes over, 3s to 10m")
 	f.StringVar(&c.BackupTo, "backup-to", c.BackupTo,
 		"destination of continuous backups: s3://BUCKET/PATH, or a directory that all nodes of both sites share")
-	f.IntVar(&c.BackupKeep, "backup-keep", c.BackupKeep, "number of daily backups to keep in --backup-to; 0 keeps all")
+	f.IntVar(&c.BackupKeep, "backup-keep", c.BackupKeep, "number of daily backups to keep in --backup-to; 0 keeps all; unless it is set, a stored number stays")
 	f.StringVar(&c.BackupEncryptTo, "backup-encrypt-to", c.BackupEncryptTo,
 		"age public keys to which backups are encrypted, or none for plain backups of an encrypted cluster")
 	f.StringVar(&c.BackupS3Endpoint, "backup-s3-endpoint", c.BackupS3Endpoint,
@@ -138,6 +140,11 @@ func (c Config) RestoreTime() time.Time {
 	return at
 }
 
+// StatesBackupKeep reports whether backup-keep is given.
+func (c Config) StatesBackupKeep() bool {
+	return c.KeepsDefault || c.BackupKeep != api.DefaultBackupPlan().Keep
+}
+
 // BackupRecipients returns the setting backup-encrypt-to as a list.
 func (c Config) BackupRecipients() []string { return list(c.BackupEncryptTo) }
 
@@ -161,6 +168,7 @@ func (c Config) checkDeclared(f *Faults) {
 	for _, r := range []struct{ key, value, needs, other string }{
 		{"sites", c.Sites, "sites-secret-file", c.SitesSecretFile},
 		{"sites-secret-file", c.SitesSecretFile, "sites", c.Sites},
+		{"former-hosts", c.FormerHosts, "sites", c.Sites},
 		{"replication-on-loss", c.ReplicationOnLoss, "replication-mode", c.ReplicationMode},
 		{"backup-encrypt-to", c.BackupEncryptTo, "backup-to", c.BackupTo},
 		{"backup-s3-endpoint", c.BackupS3Endpoint, "backup-s3-credentials-file", c.BackupS3CredentialsFile},

@@ -96,6 +96,7 @@ func (l *loader) adaptDefaults(c *Config) {
 			*field = value
 		}
 	}
+	c.KeepsDefault = l.given["backup-keep"].text != "" && c.BackupKeep == Default().BackupKeep
 	switch {
 	case c.RabbitMQ.Translated != nil:
 		set("auth-http-method", &c.AuthHTTPMethod, "get")

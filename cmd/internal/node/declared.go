@@ -65,12 +65,21 @@ func (n *Node) openDeclared() error {
 		Asker:     asker,
 		Backups:   n.backups,
 		Audit:     n.audit.Keep,
+		Secrets:   n.secretFingerprints,
 		Node:      n,
 		Cluster:   n.management,
 		AddMember: n.management.Placement.AddMember,
 		Forget:    n.management.Health.Forget,
 	})
 	return nil
+}
+
+func (n *Node) secretFingerprints() map[string][]string {
+	all := map[string][]string{}
+	for name, secret := range n.secrets {
+		all[name+"-file"] = secret.Fingerprints()
+	}
+	return all
 }
 
 // The Service is opened after the parts that call it.

@@ -37,17 +37,18 @@ func NewSecret(name string, inForce []string, read func() ([]string, error), use
 
 func (x *Secret) isInForce(texts []string) bool { return slices.Equal(texts, *x.inForce.Load()) }
 
-// fingerprint identifies the secrets in force without revealing them, or is empty.
-func (x *Secret) fingerprint() string {
-	var parts []string
+// Fingerprints identify the values in force without revealing them. A weak secret has none.
+func (x *Secret) Fingerprints() (parts []string) {
 	for _, text := range *x.inForce.Load() {
 		if len(text) < randomBytesMin || peersecret.IsWeak(text) {
-			return ""
+			return nil
 		}
 		parts = append(parts, fmt.Sprintf("%.4x", sha256.Sum256([]byte("understudy-fingerprint\x00"+text))))
 	}
-	return strings.Join(parts, "+")
+	return parts
 }
+
+func (x *Secret) fingerprint() string { return strings.Join(x.Fingerprints(), "+") }
 
 // readSecrets returns the contents that differ from those in force, in the order of Options.Secrets.
 func (s *Service) readSecrets() ([][]string, error) {

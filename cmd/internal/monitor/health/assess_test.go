@@ -430,7 +430,6 @@ func TestADeclaredDeploymentHearsNothingOfTheOtherWaysToPair(t *testing.T) {
 	for _, c := range states {
 		declare := func(f *Facts) { f.Link.Declared, f.Link.Paired = true, true }
 		f := changed(healthy(), slices.Concat(changes{declare}, c.changes, changes{declare}))
-		f.Link.Refused = "" // only a port that the settings have opened for tokens refuses one
 		for _, p := range after(10*time.Minute, f).Problems {
 			if text := fmt.Sprint(p.What, p.Why, p.Remedy, p.Next); foreign.MatchString(text) {
 				t.Errorf("%s: %s", p.ID, text)

@@ -237,7 +237,7 @@ func strandedSidecars(f *Facts) []api.Problem {
 	return []api.Problem{{
 		ID: api.ProblemSidecarStranded, Severity: api.Warning, What: "Sidecars cannot reach the standby",
 		Why: fmt.Sprintf("After a failover, their applications would find no node. The hosts include %s.", list(c.StrandedHosts)),
-		Remedy: "Open the AMQP port to the applications' hosts. Set amqp-advertise to an address that they can reach, " +
-			"or give each sidecar this site's address with another --to.",
+		Remedy: "Check that the sidecars' CA has signed this site's certificate, and that the AMQP port is open to their hosts. " +
+			"Set amqp-advertise to an address that they can reach, or give each sidecar this site's address with another --to.",
 	}}
 }

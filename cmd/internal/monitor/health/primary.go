@@ -66,7 +66,7 @@ func primarySide(f *Facts) (found []api.Problem) {
 	}
 	l := &f.Link
 	if l.Refused != "" {
-		found = append(found, refusedStandby(l.Refused))
+		found = append(found, refusedStandby(l))
 	}
 	for _, r := range l.standbys() {
 		hold, expiring := expiringRetention(f, r)
@@ -103,12 +103,17 @@ func overlookedVhosts(l *Link) []api.Problem {
 	}}
 }
 
-func refusedStandby(host string) api.Problem {
-	return api.Problem{
-		ID: api.ProblemLinkRefused, Severity: api.Warning, What: "A standby or backup at " + host + " is refused",
+func refusedStandby(l *Link) api.Problem {
+	p := api.Problem{
+		ID: api.ProblemLinkRefused, Severity: api.Warning, What: "A standby or backup at " + l.Refused + " is refused",
 		Why:    "Its replication token is missing or wrong.",
 		Remedy: "Put a token from this cluster's --link-serve-token-file or --link-fence-token-file into its --link-token-file.",
 	}
+	if l.Declared {
+		p.Why = "Its credentials are missing or wrong."
+		p.Remedy = "If it is a site, give it this deployment's settings and sites-secret-file. Otherwise correct its credentials, or stop it."
+	}
+	return p
 }
 
 // absentStandby describes a standby that is not connected; r is nil if nothing is retained for it.
@@ -280,8 +285,8 @@ func (l *Link) cause(name string) api.Problem {
 	case r != nil && r.Connected():
 		return laggingStandby(r)
 	case l.Refused != "":
-		p := refusedStandby(l.Refused)
-		p.Why = p.What + ": its replication token is missing or wrong."
+		p := refusedStandby(l)
+		p.Why = p.What + ". " + p.Why
 		return p
 	case name == "":
 		return api.Problem{Why: "No standby has connected.", Remedy: "Set up a standby, or change the replication mode."}

@@ -59,7 +59,7 @@ func Identity(cfg *config.Config, client string) State {
 
 // Survey asks all listed nodes at once.
 func (a *Asker) Survey(ctx context.Context, self State) *Survey {
-	s := &Survey{Self: self, First: a.cfg.NodeID == a.cfg.FirstMember()}
+	s := &Survey{Self: self, First: a.cfg.NodeID == a.cfg.FirstMember(), FormerHosts: a.cfg.FormerHosts}
 	for _, site := range a.cfg.DeclaredSites() {
 		for _, address := range site.Addresses {
 			s.Answers = append(s.Answers, Answer{Address: address, Listed: site.Name, Err: errors.New("no answer")})

@@ -26,6 +26,11 @@ type State struct {
 	Generation entry.Generation `json:"generation"`        // of that cluster
 	// Replaced has the primaries from which its cluster descends, except those that it still tries to fence.
 	Replaced []Primary `json:"replaced,omitempty"`
+
+	// Secrets has the fingerprints of each secret's values in force, by its setting.
+	Secrets map[string][]string `json:"secrets,omitempty"`
+	// Unlisted is a cluster that the node knows as a site, but whose nodes its setting sites lacks.
+	Unlisted string `json:"unlisted,omitempty"`
 }
 
 // Answer is the result of asking one listed address.
@@ -41,6 +46,8 @@ type Survey struct {
 	Self    State
 	First   bool // this node has the lowest id of the setting cluster
 	Answers []Answer
+	// FormerHosts is that setting. Nobody asks those hosts, and any of them may be the primary.
+	FormerHosts string
 }
 
 // Action is the next step of a node that cannot start as it is.
@@ -119,6 +126,11 @@ func waitForOtherSite(missing []Answer) Role {
 	missing = slices.DeleteFunc(missing, func(a Answer) bool { return a.Listed != site })
 	return wait("these nodes of site %s have not answered whether they have data: %s. Start them. If that site is permanently lost, "+
 		"remove it from the setting sites", site, describeMissing(missing))
+}
+
+func (s *Survey) waitForFormerHosts() Role {
+	return wait("these former hosts may still have data: %s. List them in sites again until the other hosts have it. If they are "+
+		"permanently lost or empty, list them in lost in deployment.yaml, or remove the setting former-hosts", s.FormerHosts)
 }
 
 // mismatch describes settings on which the nodes disagree, or returns "". Without this check, two nodes could each take
@@ -204,6 +216,9 @@ func (s *Survey) RoleOfEmpty() Role {
 	if missing := s.missing(false); len(missing) > 0 {
 		return waitForOtherSite(missing)
 	}
+	if s.FormerHosts != "" { // the same holds for a host that is no longer listed
+		return s.waitForFormerHosts()
+	}
 	if s.Self.Site != s.Self.Founder {
 		return wait("site %s has yet to start its cluster", s.Self.Founder)
 	}
@@ -235,6 +250,8 @@ func (s *Survey) RoleInRecovery(survivor uint64) Role {
 			"If its data is useless, empty its volumes instead", holders[0].Site)
 	case len(missing) > 0: // it may be the primary, however long it is silent
 		return waitForOtherSite(missing)
+	case s.FormerHosts != "": // so may they
+		return s.waitForFormerHosts()
 	case s.Self.Node != survivor:
 		return wait("node %d has yet to recover the cluster", survivor)
 	case len(s.missing(true)) > 0: // they may be a majority, and continue the former cluster beside the new one

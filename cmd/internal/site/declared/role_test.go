@@ -160,6 +160,26 @@ func TestNoNewPrimaryIsMadeUnlessEverySiteIsEmpty(t *testing.T) {
 	}
 }
 
+func TestAFormerHostPreventsANewPrimaryAndNothingElse(t *testing.T) {
+	for east := range situations {
+		for west := range situations {
+			s := surveyBy("east1", "empty "+east+" empty", west)
+			roles := func() []Role { return []Role{s.RoleOfEmpty(), s.RoleInRecovery(1)} }
+			before := roles()
+			s.FormerHosts = "old"
+			for i, role := range roles() {
+				want := before[i].Action
+				if want == Found || want == Recover {
+					want = Wait
+				}
+				if role.Action != want {
+					t.Errorf("beside %s and %s, the role is %+v", east, west, role)
+				}
+			}
+		}
+	}
+}
+
 func TestAnEmptySiteFollowsOnlyASinglePrimary(t *testing.T) {
 	if role := surveyBy("south1", "silent", "primary", "empty").RoleOfEmpty(); role.Action != Follow || role.Addresses[0] != "west1" {
 		t.Errorf("beside one primary, the role is %+v", role)

@@ -79,6 +79,10 @@ func (s *Service) state() State {
 	x.Voters = len(system.Voters)
 	x.Fenced = s.o.Site.Superseded()
 	x.Serves = s.serves() == nil
+	x.Secrets = s.fingerprints()
+	if site, ok := s.unlistedSite(); ok {
+		x.Unlisted = site.Cluster
+	}
 	sites := s.o.Site.Sites()
 	x.Primary = sites.Primary
 	x.Generation = sites.Generation

@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -48,6 +47,8 @@ type Options struct {
 	Asker   *Asker // nil without the setting sites
 	Backups *autobackup.Service
 	Audit   func(audit.Event)
+	// Secrets returns the fingerprints of the values in force, by the name of a secret.
+	Secrets func() map[string][]string
 	Node    interface {
 		Ready() error
 		ClusterID() string
@@ -67,8 +68,7 @@ type Options struct {
 type Service struct {
 	o        Options
 	findings atomic.Pointer[[]api.Problem]
-	// strangers are the listed addresses whose sites' secret this node does not accept.
-	strangers atomic.Pointer[[]string]
+	compared atomic.Pointer[Survey] // the last one of compare; it has no answers unless this node leads
 }
 
 // wantedMethod returns the digests of a node's settings, by name.
@@ -78,7 +78,7 @@ var wantedMethod = peer.Method[peer.None, map[string]string]{Name: "declared"}
 func New(o Options) *Service {
 	s := &Service{o: o}
 	s.findings.Store(new([]api.Problem))
-	s.strangers.Store(new([]string))
+	s.compared.Store(new(Survey))
 	wantedMethod.Serve(o.Groups.Peers(), func(peer.None) map[string]string {
 		digests := map[string]string{}
 		for _, x := range s.settings() {
@@ -144,8 +144,9 @@ func Forget(ctx context.Context, set *groups.Set) error {
 
 // Tasks returns the tasks that apply the settings, and that look for a second primary.
 func (s *Service) Tasks() []task.Task {
+	compare := task.Task{Name: "other nodes' settings", Interval: compareInterval, Step: s.compare}
 	apply := task.Task{Name: "declared protection", Interval: stepInterval, On: s.o.Groups.Changes(), Step: s.step}
-	return []task.Task{apply, s.watchTask(), s.unpinTask(), {Name: "sites' secret", Interval: secretInterval, Step: s.compareSecrets}}
+	return []task.Task{apply, s.watchTask(), s.unpinTask(), compare}
 }
 
 // Problems returns the settings that are not in force. Only a leader has any.
@@ -173,6 +174,7 @@ func (s *Service) step(ctx context.Context) error {
 			found = append(found, notInForce(x.name, why, remedy))
 		}
 	}
+	s.recordRecipients(ctx)
 	switch {
 	case len(found) > 0, declares && s.serves() != nil && !s.o.Groups.IsStandby():
 		return task.Again
@@ -236,26 +238,27 @@ func (s *Service) checkSites() (found []api.Problem) {
 	if name := s.missingSite(); name != "" && s.serves() == nil {
 		found = append(found, notInForce("sites", "Site "+name+" is not this cluster's standby.", remedy))
 	}
-	if strangers := *s.strangers.Load(); len(strangers) > 0 {
-		found = append(found, notInForce("sites-secret-file",
-			"The nodes at "+strings.Join(strangers, ", ")+" have another secret. A site that loses its data could not return.",
-			"Give all nodes the same file, and run at each site: understudy settings reload"))
-	}
 	if site, ok := s.unlistedSite(); ok {
-		forget := "understudy standby forget "
-		if site.Cluster == s.o.Site.Sites().Required {
-			forget += "--force "
-		}
-		reader := standby.ReaderName(site.Cluster)
-		if site.Source == "" {
-			reader = standby.FormerName(site.Cluster)
-		}
-		found = append(found, notInForce("sites",
-			"It lacks the site "+cmp.Or(site.Name, site.Cluster)+". If that site is promoted, emptied nodes can found a second primary beside it.",
-			"To keep that site, give it a site-name, and add it to the setting on all nodes. To remove it, stop its nodes permanently, "+
-				"and run at the primary: "+forget+reader))
+		found = append(found, s.describeUnlisted(site))
 	}
-	return found
+	return append(found, s.compared.Load().differences()...)
+}
+
+func (s *Service) describeUnlisted(site roster.Site) api.Problem {
+	list, forget := s.o.Site.Sites(), "understudy standby forget "
+	if site.Cluster == list.Required {
+		forget += "--force "
+	}
+	reader := standby.ReaderName(site.Cluster)
+	if site.Source == "" {
+		reader = standby.FormerName(site.Cluster)
+	}
+	removal := "stop them permanently, and run at the primary: " + forget + reader
+	if site.Cluster == list.Primary {
+		removal = "first run at this site: understudy standby switchover"
+	}
+	return notInForce("sites", "It lacks the nodes of site "+cmp.Or(site.Name, site.Cluster)+". "+unlistedRisk,
+		"To keep them, give them a site-name, and add them to the setting on all nodes. To remove them, "+removal)
 }
 
 // missingSite returns the name of a listed site that this cluster does not know as a standby or a former primary, or "".
@@ -272,13 +275,12 @@ func (s *Service) missingSite() string {
 	return ""
 }
 
-// unlistedSite returns a site in the list of sites that the setting sites lacks.
+// unlistedSite returns a site in the list of sites whose nodes the setting sites lacks.
 func (s *Service) unlistedSite() (roster.Site, bool) {
 	own, list := s.o.Node.ClusterID(), s.o.Site.Sites()
 	for _, x := range list.Sites {
 		replicates := x.Source == list.Primary || x.Cluster == list.Primary
-		isDeclared := slices.ContainsFunc(s.o.Config.DeclaredSites(), func(site config.Site) bool { return site.Name == x.Name })
-		if (replicates || x.Name != "") && x.Cluster != own && !isDeclared {
+		if (replicates || x.Name != "") && x.Cluster != own && !s.compared.Load().lists(s.o.Config.DeclaredSites(), x) {
 			return x, true
 		}
 	}

@@ -1,6 +1,7 @@
 package declared
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -22,6 +23,7 @@ const (
 	failoverName = "failover"
 	backupName   = "backup-to"
 	sitesName    = "sites"
+	keysName     = "backup-encrypt-to"
 )
 
 // settings returns the parts of the protection in the order in which they are applied. Failover is last, because it
@@ -94,30 +96,90 @@ func (s *Service) backup() setting {
 	if cfg.BackupTo == "" {
 		return x
 	}
-	plan := api.DefaultBackupPlan()
-	plan.To = cfg.BackupTo
-	plan.Keep = cfg.BackupKeep
-	plan.Unencrypted = cfg.BackupEncryptTo == config.Unencrypted
-	if !plan.Unencrypted {
-		recipients, err := backup.ParseRecipients(cfg.BackupRecipients())
-		plan.EncryptTo, x.invalid = recipients.PublicKeys(), err
-	}
-	store, err := storeOf(cfg, plan.To)
-	plan.S3 = store
-	if x.invalid = errors.Join(x.invalid, err); x.invalid != nil {
+	given, err := planOf(cfg)
+	if x.invalid = err; err != nil {
 		return x
 	}
-	x.value = plan
-	x.holds = func() bool { // the schedule has no setting, so a command may change it
+	x.value = given
+	x.holds = func() bool {
 		stored, runs := s.o.Backups.Plan()
+		plan := overlay(stored, given, cfg)
 		return runs && stored.To == plan.To && stored.Keep == plan.Keep && slices.Equal(stored.EncryptTo, plan.EncryptTo) &&
 			stored.S3 == plan.S3
 	}
 	x.apply = func(ctx context.Context) error {
+		stored, _ := s.o.Backups.Plan()
+		plan := overlay(stored, given, cfg)
+		if err := checkRecipients(stored, plan, s.o.Groups.Parameter(recordPrefix+keysName)); err != nil {
+			return err
+		}
 		_, err := s.o.Backups.Set(ctx, by, plan)
 		return err
 	}
 	return x
+}
+
+// planOf returns the plan of a cluster that has none yet.
+func planOf(cfg *config.Config) (plan api.BackupPlan, err error) {
+	plan = api.DefaultBackupPlan()
+	plan.To = cfg.BackupTo
+	plan.Keep = cfg.BackupKeep
+	plan.Unencrypted = cfg.BackupEncryptTo == config.Unencrypted
+	var keysErr error
+	if !plan.Unencrypted {
+		var recipients backup.Recipients
+		recipients, keysErr = backup.ParseRecipients(cfg.BackupRecipients())
+		plan.EncryptTo = recipients.PublicKeys()
+	}
+	plan.S3, err = storeOf(cfg, plan.To)
+	return plan, errors.Join(keysErr, err)
+}
+
+// overlay returns the stored plan with those parts of given that a setting states. A default in place of a stored value
+// could delete backups, or end their encryption.
+func overlay(stored, given api.BackupPlan, cfg *config.Config) api.BackupPlan {
+	if stored.To == "" {
+		return given
+	}
+	plan := stored
+	plan.To, plan.S3 = given.To, given.S3
+	if cfg.StatesBackupKeep() {
+		plan.Keep = given.Keep
+	}
+	if cfg.BackupEncryptTo != "" {
+		plan.BackupEncryption = given.BackupEncryption
+	}
+	old, s3 := stored.S3, given.S3
+	if stored.To == given.To && (s3.Endpoint == "" || s3.Endpoint == old.Endpoint) { // another store must not get the stored login
+		plan.S3 = api.BackupStore{
+			Endpoint: old.Endpoint, Region: cmp.Or(s3.Region, old.Region), CA: cmp.Or(s3.CA, old.CA),
+			AccessKey: cmp.Or(s3.AccessKey, old.AccessKey), SecretKey: cmp.Or(s3.SecretKey, old.SecretKey),
+		}
+	}
+	return plan
+}
+
+// checkRecipients lets the setting drop only the keys that it has stated earlier. The holder of another key would learn
+// only after a disaster that it no longer opens the backups.
+func checkRecipients(stored, plan api.BackupPlan, stated string) error {
+	for _, key := range stored.EncryptTo {
+		if !slices.Contains(plan.EncryptTo, key) && !slices.Contains(strings.Fields(stated), key) {
+			return fmt.Errorf("the backups are encrypted to %s, which the setting %s lacks. Add that key there, or drop it "+
+				"with understudy backup set", key, keysName)
+		}
+	}
+	return nil
+}
+
+// recordRecipients notes the keys of the setting backup-encrypt-to once they are in force.
+func (s *Service) recordRecipients(ctx context.Context) {
+	given, err := backup.ParseRecipients(s.o.Config.BackupRecipients())
+	stored, _ := s.o.Backups.Plan()
+	keys := strings.Join(given.PublicKeys(), " ")
+	inForce := err == nil && keys != "" && slices.Equal(stored.EncryptTo, given.PublicKeys())
+	if inForce && s.serves() == nil && s.o.Groups.Parameter(recordPrefix+keysName) != keys {
+		_ = record(ctx, s.o.Groups, keysName, keys) // the next step repeats it
+	}
 }
 
 // storeOf returns the settings for the S3 store of a place, with the contents of their files.

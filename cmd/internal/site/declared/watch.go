@@ -2,7 +2,6 @@ package declared
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -18,9 +17,6 @@ import (
 
 // watchInterval is the time between two questions of a primary without a standby to the other sites.
 const watchInterval = 500 * time.Millisecond
-
-// secretInterval is the time between two comparisons of the sites' secret.
-const secretInterval = 30 * time.Second
 
 // Primary is a cluster in one of its periods as the primary.
 type Primary struct {
@@ -61,25 +57,6 @@ func (s *Service) watch(ctx context.Context) error {
 	case len(serving) > 0 && serving[0].Cluster != own.Cluster: // each may have messages of its own, so an operator must choose
 		s.o.Site.NoteOtherPrimary(serving[0].Site)
 	}
-	return task.Again
-}
-
-// compareSecrets looks for nodes with another sites' secret. A pair replicates with pinned keys, so nothing else would
-// notice them before a site has lost its data.
-func (s *Service) compareSecrets(ctx context.Context) error {
-	if s.o.Asker == nil {
-		return task.ErrDone
-	}
-	var strangers []string
-	if s.o.Groups.Leads(groups.System) {
-		s.o.Asker.Close() // an open connection would hide a change
-		for _, a := range s.o.Asker.Survey(ctx, s.state()).Answers {
-			if errors.Is(a.Err, errOtherSecret) {
-				strangers = append(strangers, a.Address)
-			}
-		}
-	}
-	s.strangers.Store(&strangers)
 	return task.Again
 }
 

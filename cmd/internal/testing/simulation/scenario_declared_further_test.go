@@ -35,7 +35,7 @@ func startWithFurtherSite(w *World, mode string, unlisted bool) (d *description,
 	far.Start()
 	w.AwaitReady()
 	if !unlisted {
-		pair[0].awaitText("/api/problems", "It lacks the site c.")
+		pair[0].awaitText("/api/problems", "It lacks the nodes of site c.")
 	}
 	for _, n := range pair {
 		n.Config.Sites += ",c=" + far.Name + linkPort
