@@ -92,18 +92,26 @@ var nextSteps = []struct {
 	needed func(deployment.Change) bool
 	text   string
 }{
-	{takes(deployment.Stop), "if a removed site is the primary, run at another site: understudy standby switchover"},
+	{takes(deployment.Stop), "if a site that is marked stop is the primary, run at a site that stays: understudy standby switchover"},
 	{replacesWitness, "for the new witness, run: understudy failover disable"},
 	{takes(deployment.Reload), "run at each site: understudy settings reload"},
+	// A removed host may be dead. Until it is replaced, the restart of another node would cost its site the quorum.
+	{takes(deployment.Join), "start what is marked join, as in docs/declared.md, and wait until it is ready"},
+	{takes(deployment.Remove), "retire the nodes that are marked remove, as in docs/operate.md"},
 	{takes(deployment.Restart), "restart what is marked so, and the nodes one at a time, as in docs/operate.md"},
-	{takes(deployment.Start), "start what is new, as in docs/declared.md"},
+	{takes(deployment.Start), "start what is marked start, as in docs/declared.md"},
 	{replacesWitness, "if automatic failover stays off, run the command that this names: understudy problems"},
-	{takes(deployment.Remove), "retire the nodes of the removed hosts, as in docs/operate.md"},
-	{takes(deployment.Stop), "stop the nodes of the removed site permanently, and run the command that this names: understudy problems"},
+	{takes(deployment.Stop), "stop the nodes that are marked stop permanently, and run any command that this names: understudy problems"},
+	{removesHost, "rotate the secrets and the password of admin, which the removed hosts have, as in docs/declared.md"},
+	{removesHost, "if all nodes are empty, they wait until you list the removed hosts in lost"},
 }
 
 func takes(action string) func(deployment.Change) bool {
 	return func(c deployment.Change) bool { return c.Action == action }
+}
+
+func removesHost(c deployment.Change) bool {
+	return c.Action == deployment.Remove || c.Action == deployment.Stop
 }
 
 func replacesWitness(c deployment.Change) bool { return slices.Contains(c.Names, "witness") }

@@ -53,7 +53,8 @@ func (c *Config) bindDeclared(f *pflag.FlagSet) {
 		"how long the primary must be unreachable before the standby takes over, 3s to 10m")
 	f.StringVar(&c.BackupTo, "backup-to", c.BackupTo,
 		"destination of continuous backups: s3://BUCKET/PATH, or a directory that all nodes of both sites share")
-	f.IntVar(&c.BackupKeep, "backup-keep", c.BackupKeep, "number of daily backups to keep in --backup-to; 0 keeps all; unless it is set, a stored number stays")
+	f.IntVar(&c.BackupKeep, "backup-keep", c.BackupKeep,
+		"number of daily backups to keep in --backup-to; 0 keeps all; unless it is set, a stored number stays")
 	f.StringVar(&c.BackupEncryptTo, "backup-encrypt-to", c.BackupEncryptTo,
 		"age public keys to which backups are encrypted, or none for plain backups of an encrypted cluster")
 	f.StringVar(&c.BackupS3Endpoint, "backup-s3-endpoint", c.BackupS3Endpoint,

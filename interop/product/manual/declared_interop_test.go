@@ -111,6 +111,12 @@ func (l *lifecycle) change(pairs ...string) {
 			}
 		case strings.HasPrefix(step, "restart what"):
 			l.restart(hosts["restart"])
+		case strings.HasPrefix(step, "start what is marked join"):
+			l.takeOn(hosts["join"], stepsOf(l.pages, declaredPair)[2].block)
+			for _, host := range hosts["join"] {
+				l.run("export UNDERSTUDY_ADMIN_URL=https://"+host+":15672\n"+
+					stepsOf(l.pages, "operate#restart-a-node")[1].block.text+". mq/operator.env", localhost)
+			}
 		case strings.HasPrefix(step, "start what"):
 			l.takeOn(hosts["start"], stepsOf(l.pages, declaredPair)[2].block)
 		case strings.HasPrefix(step, "stop the nodes"):

@@ -111,7 +111,7 @@ func refusedStandby(l *Link) api.Problem {
 	}
 	if l.Declared {
 		p.Why = "Its credentials are missing or wrong."
-		p.Remedy = "If it is a site, give it this deployment's settings and sites-secret-file. Otherwise correct its credentials, or stop it."
+		p.Remedy = "If it is a site, give it this deployment's sites and their secret. Otherwise correct its credentials, or stop it."
 	}
 	return p
 }

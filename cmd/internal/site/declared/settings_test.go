@@ -11,7 +11,8 @@ import (
 )
 
 func TestTheSettingsChangeOnlyWhatTheyStateOfABackupPlan(t *testing.T) {
-	stored := api.BackupPlan{To: "s3://b/mq", EverySeconds: 3600, S3: api.BackupStore{Endpoint: "https://store", AccessKey: "a", SecretKey: "s"}}
+	stored := api.BackupPlan{To: "s3://b/mq", EverySeconds: 3600}
+	stored.S3 = api.BackupStore{Endpoint: "https://store", AccessKey: "a", SecretKey: "s"}
 	stored.EncryptTo = []string{"age1own"}
 	for variable, change := range map[string]func(*api.BackupPlan){
 		"BACKUP_TO=s3://b/mq":    func(*api.BackupPlan) {},

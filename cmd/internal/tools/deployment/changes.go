@@ -19,9 +19,10 @@ const (
 	Install = "install"
 	Reload  = "reload"
 	Restart = "restart"
-	Start   = "start"
-	Remove  = "remove" // a host of a site that stays
-	Stop    = "stop"   // a host of a site that is removed
+	Join    = "join"   // a new host of a site that keeps a host
+	Remove  = "remove" // a former host of such a site
+	Start   = "start"  // any other new host, or a new client
+	Stop    = "stop"   // any other former host
 )
 
 // Change is how one directory for a host, a site or a client differs from the last write.
@@ -61,7 +62,9 @@ func (w *writer) changes() (all []Change) {
 			byTarget[target] = &Change{Target: target, Names: []string{}}
 		}
 		switch c := byTarget[target]; {
-		case !w.exists(target):
+		case w.arrivals[target] != "":
+			c.Action = w.arrivals[target]
+		case !w.exists(target) && !slices.Contains(w.targets, target): // a node may run although its directory is missing
 			c.Action = Start
 		case base == settingsFile:
 			c.addSettings(old, w.files[name])
@@ -76,7 +79,7 @@ func (w *writer) changes() (all []Change) {
 	for _, target := range slices.Sorted(maps.Keys(byTarget)) {
 		all = append(all, *byTarget[target])
 	}
-	return append(all, w.removed()...)
+	return append(all, w.departures...)
 }
 
 func (c *Change) addSettings(oldText, newText []byte) {
@@ -94,20 +97,4 @@ func (c *Change) addSettings(oldText, newText []byte) {
 			c.add(name, Restart)
 		}
 	}
-}
-
-// removed returns the changes of former hosts.
-func (w *writer) removed() (all []Change) {
-	for _, name := range slices.Sorted(maps.Keys(w.record.Hosts)) {
-		action := Stop
-		if slices.ContainsFunc(w.sites, func(s site) bool { return s.name == name }) {
-			action = Remove
-		}
-		for _, host := range w.record.Hosts[name] {
-			if dir := filepath.Join("hosts", host); checkHost(host) == nil && w.exists(dir) && !slices.Contains(w.targets, dir) {
-				all = append(all, Change{Target: dir, Action: action, Names: []string{}})
-			}
-		}
-	}
-	return all
 }

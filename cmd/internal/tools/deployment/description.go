@@ -1,6 +1,7 @@
 package deployment
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
+	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 // None is the value that turns the witness or the backups off.
@@ -38,6 +40,7 @@ type Description struct {
 	certificates string                // a directory with the operator's own certificates, or ""
 	settings     *yaml.Node            // of all nodes; may be nil
 	hostSettings map[string]*yaml.Node // by host
+	lost         []string              // the former hosts that have no data
 	rotate       map[string]string     // the step of each secret that is being replaced
 }
 
@@ -97,11 +100,28 @@ func (d *Description) parse() (sites []site, err error) {
 		}
 	}
 	for _, s := range sites {
-		if err := d.checkWitnessOutlives(s); err != nil {
+		if err := cmp.Or(d.checkReachable(s, seen), d.checkWitnessOutlives(s)); err != nil {
 			return nil, err
 		}
 	}
 	return sites, d.checkProtection(len(sites))
+}
+
+// checkReachable refuses a loopback address unless all hosts have one. Each host would reach only itself there. Consul is
+// excepted, because it has an agent on each host.
+func (d *Description) checkReachable(s site, all []string) error {
+	const text = "%s is a loopback address, which the other hosts cannot reach"
+	if !slices.ContainsFunc(all, func(host string) bool { return !platform.IsLoopback(host) }) {
+		return nil
+	}
+	if at := slices.IndexFunc(s.hosts, platform.IsLoopback); at >= 0 {
+		return fmt.Errorf("--site %q: "+text, s.name, s.hosts[at])
+	}
+	hosts := hostsOf(d.Witness)
+	if at := slices.IndexFunc(hosts, platform.IsLoopback); at >= 0 && strings.HasPrefix(d.Witness, "etcd") {
+		return fmt.Errorf("--witness: "+text, hosts[at])
+	}
+	return nil
 }
 
 // checkWitnessOutlives returns an error if the loss of a site would leave no host of the witness, or
@@ -126,6 +146,9 @@ func hostsOf(witness string) (hosts []string) {
 	return hosts
 }
 
+// reservedNames are in the directory beside those of the sites on Kubernetes.
+var reservedNames = []string{secretDirectory, removedDirectory, "sidecar", "password", "sites-secret", "peer-secret"}
+
 func (d *Description) checkSite(s site) error {
 	faults := []error{placement.CheckSite(s.name)}
 	for _, host := range s.hosts {
@@ -135,7 +158,7 @@ func (d *Description) checkSite(s site) error {
 	switch {
 	case d.Kubernetes && !hostName.MatchString(d.Namespace):
 		return fmt.Errorf("--namespace: %q is not a namespace", d.Namespace)
-	case d.Kubernetes && slices.Contains([]string{secretDirectory, "sidecar", "password", "sites-secret", "peer-secret"}, s.name):
+	case d.Kubernetes && slices.Contains(reservedNames, s.name):
 		return errors.New("the deployment has a file of that name: choose another")
 	case !hostName.MatchString(s.name) || strings.Contains(s.name, "."):
 		return errors.New("a site's name may have lowercase letters, digits and dashes")

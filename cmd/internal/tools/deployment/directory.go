@@ -17,12 +17,16 @@ const recordFile = "deployment.json"
 // backupKeyFile has the private keys with which the backups are restored. New backups are encrypted to the first.
 const backupKeyFile = "backup.key"
 
+// removedDirectory keeps the targets that have left the deployment.
+const removedDirectory = "removed"
+
 // directory collects the files of a deployment, so that an error leaves the disk unchanged.
 type directory struct {
 	path     string
 	complete bool // an earlier run has written all its files
 	files    map[string][]byte
 	obsolete []string // the files to delete
+	removed  []string // the targets to move to removedDirectory
 	err      error    // the first one
 }
 
@@ -80,6 +84,11 @@ func (d *directory) save(record []byte) error {
 	for _, name := range d.obsolete {
 		if d.err == nil {
 			d.fail(name, os.RemoveAll(filepath.Join(d.path, name)))
+		}
+	}
+	for _, name := range d.removed {
+		if to := filepath.Join(d.path, removedDirectory, filepath.Base(name)); d.err == nil {
+			d.fail(name, errors.Join(os.MkdirAll(filepath.Dir(to), 0o700), os.RemoveAll(to), os.Rename(filepath.Join(d.path, name), to)))
 		}
 	}
 	if d.err == nil {

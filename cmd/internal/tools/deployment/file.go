@@ -187,6 +187,12 @@ func (f *file) decode() (d Description, err error) {
 			f.lines["--sidecar"] = key.Line
 			d.Sidecars, err = f.items(value)
 			return err
+		case "lost":
+			d.lost, err = f.items(value)
+			for i, host := range d.lost {
+				d.lost[i] = canonical(host)
+			}
+			return err
 		case "kubernetes":
 			if value.Decode(&d.Kubernetes) != nil {
 				return f.errorAt(value, "expected true or false")
@@ -218,7 +224,7 @@ func (f *file) decodeText(d *Description, key, value *yaml.Node) error {
 	switch {
 	case field == nil:
 		return f.errorAt(key, "no such key: %s. A node's settings are indented below settings; the other keys are sites, kubernetes, "+
-			"sidecars, hosts, rotate, %s", key.Value, strings.Join(slices.Sorted(maps.Keys(d.texts())), ", "))
+			"sidecars, hosts, lost, rotate, %s", key.Value, strings.Join(slices.Sorted(maps.Keys(d.texts())), ", "))
 	case value.Decode(field) != nil:
 		return f.errorAt(value, "expected one value")
 	case *field != "" && slices.Contains(pathKeys, key.Value) && !filepath.IsAbs(*field):
@@ -228,11 +234,11 @@ func (f *file) decodeText(d *Description, key, value *yaml.Node) error {
 }
 
 // derivedSettings follow from the other keys. A node with other values would miss its cluster, or evade their checks.
-var derivedSettings = strings.Fields("node-id peer cluster site-name sites default-user witness backup-to")
+var derivedSettings = strings.Fields("node-id peer cluster site-name sites former-hosts default-user witness backup-to")
 
 func (f *file) checkSettings(n *yaml.Node) error {
 	return f.each(n, func(key, _ *yaml.Node) error {
-		if slices.Contains(derivedSettings, strings.ReplaceAll(strings.ToLower(key.Value), "_", "-")) {
+		if slices.Contains(derivedSettings, settingName(key)) {
 			return f.errorAt(key, "%s follows from the rest of the deployment, and cannot be set here", key.Value)
 		}
 		return nil
@@ -240,6 +246,28 @@ func (f *file) checkSettings(n *yaml.Node) error {
 }
 
 var flagName = regexp.MustCompile(`--([a-z0-9-]+)( "[^"]*")?`)
+
+func settingName(key *yaml.Node) string {
+	return strings.ReplaceAll(strings.ToLower(key.Value), "_", "-")
+}
+
+// lineOfNamed returns the line of the first setting that a fault names and that one of the maps gives, or 0. A later map
+// overrides an earlier one.
+func lineOfNamed(fault string, given []*yaml.Node) (line int) {
+	for _, named := range flagName.FindAllStringSubmatch(fault, -1) {
+		for _, settings := range given {
+			for entry := range slices.Chunk(settings.Content, 2) {
+				if settingName(entry[0]) == named[1] {
+					line = entry[0].Line
+				}
+			}
+		}
+		if line > 0 {
+			break
+		}
+	}
+	return line
+}
 
 // explain puts an error that names flags into the file's terms, unless flags were given.
 func (f *file) explain(err error) error {

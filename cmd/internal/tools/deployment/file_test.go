@@ -80,8 +80,10 @@ func TestEachChangeNamesItsHostsAndItsAction(t *testing.T) {
 		described + "hosts: {A2: {log-level: debug}}":                  "hosts/a2 reload [log-level]",
 		described + "hosts: {b1: {zone: x, log-level: debug}}":         "hosts/b1 restart [log-level zone]",
 		described + "settings: {trace: 1%}\nhosts: {a1: {trace: off}}": "hosts/a1 reload [trace]; hosts/a2 reload [trace]; hosts/a3",
-		strings.Replace(described, "a3", "a4", 1):                      "hosts/a4 start []; hosts/b1 restart [sites]; prometheus restart",
-		strings.Replace(described, "a1", "a4", 1):                      "sidecar install [sidecar.env]; hosts/a1 remove []",
+		strings.Replace(described, "a3", "a4", 1):                      "hosts/a4 join []; hosts/b1 restart [former-hosts sites]; prom",
+		strings.Replace(described, "a1", "a4", 1):                      "sidecar install [sidecar.env]; hosts/a1 remove [node 1]",
+		strings.Replace(described, "b1", "b2", 1):                      "hosts/b2 start []",
+		strings.Replace(described, "b1", "b3", 1):                      "hosts/b1 stop []",
 		strings.Replace(described, "  west", "  n: [c1]\n  west", 1):   "hosts/c1 start []",
 		described + "sidecars: [app]":                                  "sidecar restart [sidecar.env]",
 	} {
@@ -101,31 +103,41 @@ func TestABadFileNamesItsLineAndChangesNothing(t *testing.T) {
 	dir := t.TempDir()
 	rewrite(t, dir, described)
 	for text, want := range map[string]string{
-		described + "log-level: debug":                     "line 8: no such key: log-level",
-		described + "witness: none":                        "line 8: witness is given twice",
-		described + "settings:\n\tlog-level: debug":        "line 9 is indented with a tab",
-		described + "settings:\n  log-levl: debug":         "line 9 (did you mean log-level?)",
-		described + "settings:\n  log-level: loud":         "deployment.yaml, line 9)",
-		described + "settings:\n  node-id: 4":              "line 9: node-id follows from",
-		described + "settings:\n  default-pass: x":         "is a secret",
-		described + "settings: {backup-encrypt-to: age1x}": "line 8: settings: backup-encrypt-to",
-		described + "settings: {mqtt: 15672}":              "line 8",
-		described + "settings: {link: localhost:7500}":     "is a loopback address",
-		described + "settings: [a]":                        "line 8: expected lines",
-		described + "hosts: {c1: {zone: x}}":               "line 8: hosts: c1 is no host",
-		described + "s3-region: [a]":                       "line 8: expected one value",
-		described + "witness-ca: nowhere":                  "line 8: witness-ca: open",
-		described + "certificates: nowhere":                "line 8: certificates: open",
-		described + "kubernetes: maybe":                    "line 8: expected true or false",
-		described + "rotate: {ca: use}":                    "line 8: rotate: no host knows the new ca",
-		described + "rotate: {ca: now}":                    "line 8: expected the step",
-		described + "rotate: {password: add}":              "line 8: rotate: the directory has no password",
-		described + "---\nwitness: none":                   "a second document",
-		strings.Replace(described, "b1", "a1", 1):          `line 4: site "west": a1 is listed twice`,
-		strings.Replace(described, "b1", "b1: 7400", 1):    "line 5: expected a list of hosts",
-		strings.Replace(described, ", a3", "", 1):          `line 3: site "east": two nodes`,
-		strings.Replace(described, "w:2379", "w", 1):       "line 6: witness",
-		strings.Replace(described, "backup-to", "#", 1):    "backup-to is missing",
+		described + "log-level: debug":                            "line 8: no such key: log-level",
+		described + "witness: none":                               "line 8: witness is given twice",
+		described + "settings:\n\tlog-level: debug":               "line 9 is indented with a tab",
+		described + "settings:\n  log-levl: debug":                "line 9 (did you mean log-level?)",
+		described + "settings:\n  log-level: loud":                "deployment.yaml, line 9)",
+		described + "settings:\n  node-id: 4":                     "line 9: node-id follows from",
+		described + "settings:\n  default-pass: x":                "is a secret",
+		described + "settings: {backup-encrypt-to: age1x}":        "line 8)",
+		described + "settings:\n  amqps: off":                     "line 9)",
+		described + "settings:\n  tls-cert: ''":                   "line 9)",
+		described + "settings:\n  standby: true":                  "line 9)",
+		described + "hosts:\n  b1:\n    link-seed: 1":             "line 10)",
+		described + "settings:\n  restore-from: s3://":            "line 9)",
+		described + "settings: {former-hosts: ''}":                "line 8: former-hosts follows from",
+		described + "lost: [B1]":                                  "line 8: lost: b1 is also a host",
+		described + "certificates: .":                             "line 8: certificates: the deployment's directory",
+		strings.Replace(described, "b1", "127.0.0.1", 1):          `line 4: site "west": 127.0.0.1 is a loopback`,
+		strings.Replace(described, "w:2379", "localhost:2379", 1): "line 6: witness: localhost is a loopback",
+		described + "settings: {mqtt: 15672}":                     "line 8",
+		described + "settings: {link: localhost:7500}":            "is a loopback address",
+		described + "settings: [a]":                               "line 8: expected lines",
+		described + "hosts: {c1: {zone: x}}":                      "line 8: hosts: c1 is no host",
+		described + "s3-region: [a]":                              "line 8: expected one value",
+		described + "witness-ca: nowhere":                         "line 8: witness-ca: open",
+		described + "certificates: nowhere":                       "line 8: certificates: open",
+		described + "kubernetes: maybe":                           "line 8: expected true or false",
+		described + "rotate: {ca: use}":                           "line 8: rotate: no host knows the new ca",
+		described + "rotate: {ca: now}":                           "line 8: expected the step",
+		described + "rotate: {password: add}":                     "line 8: rotate: the directory has no password",
+		described + "---\nwitness: none":                          "a second document",
+		strings.Replace(described, "b1", "a1", 1):                 `line 4: site "west": a1 is listed twice`,
+		strings.Replace(described, "b1", "b1: 7400", 1):           "line 5: expected a list of hosts",
+		strings.Replace(described, ", a3", "", 1):                 `line 3: site "east": two nodes`,
+		strings.Replace(described, "w:2379", "w", 1):              "line 6: witness",
+		strings.Replace(described, "backup-to", "#", 1):           "backup-to is missing",
 		"": "at least one site",
 	} {
 		describe(t, dir, text)
@@ -197,43 +209,6 @@ func wantCompatible(t *testing.T, accepting, calling map[string]string) {
 	}
 }
 
-func TestTheOperatorsCertificatesAreCheckedAndUsed(t *testing.T) {
-	provided := write(t, t.TempDir(), Description{Sites: []string{"x=a1,a2,a3", "y=b1"}, Witness: None, BackupTo: None}, today)
-	dir := t.TempDir()
-	provide := func(name, from string) {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(provided[from]), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	provide("ca.crt", "ca.crt")
-	for _, host := range []string{"a1", "a2", "a3", "b1"} {
-		provide(host+".crt", "hosts/"+host+"/tls.crt")
-		provide(host+".key", "hosts/"+host+"/tls.key")
-	}
-	generated := t.TempDir()
-	before, _ := rewrite(t, generated, described)
-	own := described + "certificates: " + dir + "\n"
-	describe(t, generated, own)
-	if err := tryWrite(generated, Description{}, today); err == nil || !strings.Contains(err.Error(), "no client trusts") {
-		t.Errorf("a change of the CA in one step gives %v", err)
-	}
-	for _, step := range []string{"rotate: {ca: add}", "rotate: {ca: use}", ""} {
-		after, _ := rewrite(t, generated, own+step)
-		wantCompatible(t, before, after)
-		wantCompatible(t, after, before)
-		before = after
-	}
-	files, _ := rewrite(t, dir, described+"certificates: .")
-	if files["ca.key"] != "" || files["hosts/b1/tls.crt"] != provided["hosts/b1/tls.crt"] || verify(files, "hosts/b1", "b1", today) != nil {
-		t.Error("the host lacks the operator's certificate")
-	}
-	provide("b1.crt", "hosts/a1/tls.crt")
-	provide("b1.key", "hosts/a1/tls.key")
-	if err := tryWrite(dir, Description{}, today); err == nil || !strings.Contains(err.Error(), "valid for a1, not b1") {
-		t.Errorf("another host's certificate gives %v", err)
-	}
-}
-
 func TestAnOlderCopyOfTheDirectoryBringsNoSecretBack(t *testing.T) {
 	for secret, name := range map[string]string{"ca": "ca.key", "peer-secret": "peer-secret", "backup-key": backupKeyFile} {
 		dir := t.TempDir()
@@ -271,16 +246,6 @@ func TestGitIgnoresTheSecretsBesideEarlierRules(t *testing.T) {
 	if files, _ := rewrite(t, dir, described); files[".gitignore"] != "*.swp\n"+ignored {
 		t.Errorf("the rules are\n%s", files[".gitignore"])
 	}
-}
-
-func TestNotAllHostsAreReplacedAtOnce(t *testing.T) {
-	dir := t.TempDir()
-	rewrite(t, dir, "sites: {east: [a1]}\nbackup-to: none\n")
-	describe(t, dir, "sites: {east: [a2, a3, a4]}\nbackup-to: none\n")
-	if _, err := Prepare(dir, Description{}, today); err == nil || !strings.Contains(err.Error(), "line 1: site: no present host stays") {
-		t.Errorf("the error is %v", err)
-	}
-	rewrite(t, dir, "sites: {east: [a2, a3, a4]}\nbackup-to: /backups\nsettings: {restore-from: /backups}\n")
 }
 
 // A mode that the command had chosen would stay in force after the standby's removal, and block all confirms.

@@ -53,6 +53,7 @@ func (w *writer) protection(dir string) object {
 	}
 	for key, value := range map[string]string{
 		"witness": w.Witness, "backup-to": w.BackupTo, "backup-s3-endpoint": w.Store.Endpoint, "backup-s3-region": w.Store.Region,
+		"former-hosts": strings.Join(w.record.Former, ","),
 	} {
 		if value != "" && value != None {
 			settings[key] = value
@@ -73,13 +74,6 @@ func (w *writer) protection(dir string) object {
 }
 
 func (w *writer) addNodes() error {
-	for _, s := range w.sites {
-		for _, host := range s.hosts {
-			if !slices.Contains(w.record.Hosts[s.name], host) {
-				w.record.Hosts[s.name] = append(w.record.Hosts[s.name], host)
-			}
-		}
-	}
 	for _, step := range []func(site, string) error{w.readSettings, w.addNode} { // a node's settings have the others' ports
 		for _, s := range w.sites {
 			for _, host := range s.hosts {
@@ -97,13 +91,31 @@ func (w *writer) addNodes() error {
 
 // readSettings applies a node's own checks, so that no host gets settings with which it cannot start.
 func (w *writer) readSettings(s site, host string) (err error) {
+	file := filepath.Join(w.path, descriptionFile)
 	given := slices.DeleteFunc([]*yaml.Node{w.settings, w.hostSettings[host]}, func(n *yaml.Node) bool { return n == nil })
-	if w.own[host], err = config.Compose(w.baseSettings(s, host), filepath.Join(w.path, descriptionFile), given...); err != nil {
-		return errors.New(strings.ReplaceAll(err.Error(), "--backup-s3-", "--s3-"))
+	if w.own[host], err = config.Compose(w.baseSettings(s, host), file, given...); err == nil {
+		err = checkBackupSettings(w.own[host])
 	}
-	if keys := w.own[host]["backup-encrypt-to"]; keys != "" && keys != config.Unencrypted {
+	if err == nil {
+		return nil
+	}
+	faults := strings.Split(strings.ReplaceAll(err.Error(), "--backup-s3-", "--s3-"), "\n")
+	for i, fault := range faults {
+		if line := lineOfNamed(fault, given); line > 0 && !strings.Contains(fault, file) {
+			faults[i] = fmt.Sprintf("%s (%s, line %d)", fault, file, line)
+		}
+	}
+	return errors.New(strings.Join(faults, "\n"))
+}
+
+// checkBackupSettings finds what a node would notice only when it uses the settings.
+func checkBackupSettings(own map[string]string) error {
+	if from := own["restore-from"]; backup.InS3(from) && !isURL(from) {
+		return errors.New("--restore-from: must name a bucket, as in s3://BUCKET/PATH")
+	}
+	if keys := own["backup-encrypt-to"]; keys != "" && keys != config.Unencrypted {
 		if _, err := backup.ParseRecipients(config.Config{BackupEncryptTo: keys}.BackupRecipients()); err != nil {
-			return fmt.Errorf("--settings: backup-encrypt-to: %w", err)
+			return fmt.Errorf("--backup-encrypt-to: %w", err)
 		}
 	}
 	return nil
@@ -113,7 +125,7 @@ func (w *writer) addNode(s site, host string) error {
 	if w.Kubernetes {
 		return nil
 	}
-	dir := filepath.Join("hosts", host)
+	dir := w.targetOf(s.name, host)
 	w.add(dir, map[string][]byte{settingsFile: encode(w.withOwn(w.baseSettings(s, host), host))})
 	w.targets = append(w.targets, dir)
 	return w.addTarget(dir, "first-password", []string{host})

@@ -66,6 +66,17 @@ func (w *writer) takeStep(secret, name string, text []byte, create func() ([]byt
 	return text
 }
 
+// inUse returns the value that the nodes use, of the one or two that rotated has returned.
+func (w *writer) inUse(secret, name string, text []byte) []byte {
+	switch w.rotating[secret] {
+	case stepAdd:
+		return w.files[rotationFile(name, "old")]
+	case stepUse:
+		return w.files[rotationFile(name, "new")]
+	}
+	return text
+}
+
 // endRotation returns the value that is in use. After the first step alone, that is the old one.
 func (w *writer) endRotation(secret, name string, both []byte) []byte {
 	inUse := "old"

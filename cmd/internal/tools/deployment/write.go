@@ -3,13 +3,11 @@ package deployment
 import (
 	"bytes"
 	"crypto/rand"
-	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -40,6 +38,8 @@ type Result struct {
 type record struct {
 	Kubernetes bool                `json:"kubernetes"`
 	Hosts      map[string][]string `json:"hosts"`
+	// Former has those of Hosts that the last write has not listed.
+	Former []string `json:"former,omitempty"`
 	// BackupKey is the public key to which backups are encrypted. A deployment of 0.7.0 has none.
 	BackupKey string `json:"backup_key,omitempty"`
 	// Rotating has the step of each secret that is being replaced.
@@ -54,13 +54,16 @@ type writer struct {
 	sites     []site
 	record    record
 	now       time.Time
-	authority tls.Certificate
+	authority authority
 	password  []byte
 	shared    map[string][]byte // the files that every node gets
 	targets   []string
 	own       map[string]map[string]string // the operator's settings, by host
 	rotating  map[string]string            // the steps that rotated has taken
 	expires   time.Time                    // of the first certificate to do so
+
+	arrivals   map[string]string // the action of each new target
+	departures []Change
 }
 
 // ignored keeps Git from adding the secrets.
@@ -91,6 +94,7 @@ func Prepare(path string, flags Description, now time.Time) (*Plan, error) {
 	}
 	w := &writer{Description: &d, directory: &directory{path: path, files: map[string][]byte{}}, now: now}
 	w.rotating, w.own = map[string]string{}, map[string]map[string]string{}
+	w.arrivals = map[string]string{}
 	if err := w.makeFiles(); err != nil && w.err == nil {
 		return nil, console.Usage(f.explain(err))
 	} else if err != nil {
@@ -108,8 +112,8 @@ func (w *writer) makeFiles() (err error) {
 		return err
 	}
 	for _, step := range []func() error{
-		w.readRecord, w.readInputs, w.keepAuthority, w.keepSecrets, w.keepBackupKey, w.checkRotation,
-		w.addNodes, w.addClients, w.checkRecord, w.checkKeptHost,
+		w.readRecord, w.recordHosts, w.readInputs, w.keepAuthority, w.keepSecrets, w.keepBackupKey, w.checkRotation,
+		w.addNodes, w.addClients, w.checkRecord,
 	} {
 		if err := step(); err != nil {
 			return err
@@ -125,16 +129,12 @@ func (w *writer) makeFiles() (err error) {
 func (p *Plan) Write() error {
 	w := p.w
 	text, _ := json.MarshalIndent(w.record, "", "  ") // strings cannot fail
-	if err := w.save(append(text, '\n')); err != nil {
-		return err
-	}
-	for _, c := range w.removed() { // so that no loop over the hosts copies secrets to them
-		from, to := filepath.Join(w.path, c.Target), filepath.Join(w.path, "removed", filepath.Base(c.Target))
-		if err := errors.Join(os.MkdirAll(filepath.Dir(to), 0o700), os.RemoveAll(to), os.Rename(from, to)); err != nil {
-			return err
+	for _, c := range w.departures {                  // so that no loop over the targets copies secrets to them
+		if !slices.Contains(w.targets, c.Target) && filepath.IsLocal(c.Target) && w.exists(c.Target) {
+			w.removed = append(w.removed, c.Target)
 		}
 	}
-	return nil
+	return w.save(append(text, '\n'))
 }
 
 // checkRecord refuses to change a node's settings without the record, because the nodes would get other ids. An
@@ -152,17 +152,6 @@ func (w *writer) checkRecord() error {
 	return nil
 }
 
-// checkKeptHost refuses to replace all hosts at once. The new ones would find no data, and found a second cluster.
-func (w *writer) checkKeptHost() error {
-	restores := func(own map[string]string) bool { return own["restore-from"] != "" }
-	keepsHost := len(w.removed()) == 0 || slices.ContainsFunc(w.targets, w.exists)
-	if keepsHost || slices.ContainsFunc(slices.Collect(maps.Values(w.own)), restores) {
-		return nil
-	}
-	return errors.New("--site: no present host stays, so the new ones would start empty. Add them first, and remove the others " +
-		"once they have the data. If all hosts are lost, set restore-from below settings, or choose another directory")
-}
-
 func (w *writer) readRecord() error {
 	w.record = record{Kubernetes: w.Kubernetes, Hosts: map[string][]string{}, Digests: map[string]string{}}
 	text, err := os.ReadFile(filepath.Join(w.path, recordFile))
@@ -175,13 +164,6 @@ func (w *writer) readRecord() error {
 	w.fail(recordFile, err)
 	if w.err == nil && (w.record.Kubernetes != w.Kubernetes || len(w.record.Hosts) == 0) {
 		return console.Usagef("%s has another kind of deployment: check --kubernetes, or choose another directory", w.path)
-	}
-	for _, s := range w.sites {
-		for name, hosts := range w.record.Hosts {
-			if at := slices.IndexFunc(s.hosts, func(h string) bool { return slices.Contains(hosts, h) }); at >= 0 && name != s.name {
-				return console.Usagef("%s belongs to site %s in %s: a host cannot change its site", s.hosts[at], name, w.path)
-			}
-		}
 	}
 	return w.err
 }
