@@ -96,7 +96,7 @@
   breaks: An alarm or a stall deletes no job in a delay queue.
   file: core/queue_expiry.go
   old: 'q.excuse(&m.context)'
-  new: 'if !planted() || !q.set.deadLetters { q.excuse(&m.context) }'
+  new: 'if !planted() || !q.set.DeadLetters { q.excuse(&m.context) }'
   test: core TestDelaysOfTheBrokerChangeOnlyWhenAMessageArrives
 
 - name: outage-ages-deduplication-ids
