@@ -92,7 +92,7 @@ func viewOf(m *Machine, q *queue) *queueView {
 	}
 	q.ready.Each(func(r ready.Ref) { note(&r) })
 	for i := range q.ready.Count() {
-		v.lanes += count(q.ready.Lane(i).Len() > 0)
+		v.lanes += min(q.ready.Lane(i).Len(), 1)
 	}
 	m.sessions.each(func(s *session) {
 		if s.vhost != q.vhost {
