@@ -4,10 +4,13 @@ package core
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 
+	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/route"
+	"github.com/understudy-mq/understudy/core/internal/sizes"
 )
 
 // This file checks the invariants on the fields of the central types that concern links between
@@ -35,6 +38,7 @@ func (a *audit) machineFields() {
 func (a *audit) vhostFields(v *vhost) {
 	a.deferredLines(v)
 	a.delayedCounts(v)
+	a.sizes(v)
 	a.sessionCounts(v)
 	a.must(v.lastQueue == nil || !v.lastQueue.gone, "the cached queue is gone")
 	a.must(v.lastConsumer == nil || !v.lastConsumer.gone, "the cached consumer is gone")
@@ -99,6 +103,26 @@ func (a *audit) packedDelayed(x *delayed) {
 	if q := x.vhost.queue[x.Queue]; q != nil {
 		a.must(q.delayed.packed.Get(x.ID) != nil, "queue %s does not list delayed %d", q.Name, x.ID)
 	}
+}
+
+func (a *audit) sizes(v *vhost) {
+	var counted sizes.Stored
+	for q := range v.queues.all() {
+		if counted.AddQueued(q.bytes); q.stream != nil {
+			counted.AddQueued(q.stream.bytes)
+		}
+	}
+	for s := range v.sessions.all() {
+		for _, h := range s.channels {
+			h.flight.Each(func(_ uint64, r *ledger.Record) { counted.AddQueued(v.sizeOf(&r.Ref)) })
+			counted.AddGathered(h.PartBytes)
+			for i := range h.Pending {
+				counted.AddGathered(h.Pending[i].storedBytes())
+			}
+		}
+	}
+	v.eachDelayed(func(x *delayed) { x.countBytes(&counted, 1) })
+	same(a, fmt.Sprint(v.sizes), fmt.Sprint(counted), "stored bytes")
 }
 
 func (a *audit) delayedCounts(v *vhost) {

@@ -17,13 +17,15 @@ func (m *Machine) fly(h *channel, q *queue, c *consumer, r ready.Ref, noAck bool
 	if c != nil {
 		rec.Consumer = c.Number
 	}
+	size := q.vhost.sizeOf(&r)
+	q.vhost.sizes.AddQueued(size)
 	if noAck {
 		rec.Flags |= flagNoAck
 		m.releaseKey(q, &r) // the client may publish the key again before the delivery is reported as written
 	} else {
 		q.Unacked++
 		q.vhost.unacked++
-		q.flying += q.vhost.sizeOf(&r)
+		q.flying += size
 	}
 	tag = h.flight.Add(&m.tagPool, rec)
 	if invariant.Enabled {
@@ -73,6 +75,8 @@ func (h *channel) takeFlight(cx *context, tag uint64) (ledger.Record, *queue) {
 	v := h.session.vhost
 	q := v.queueByID(r.Queue)
 	c := v.consumerByNumber(r.Consumer)
+	size := v.sizeOf(&r.Ref)
+	v.sizes.RemoveQueued(size)
 	unwritten := tag > h.Written
 	if r.Flags&(flagOwed|flagAgain) != 0 {
 		h.settleAgain(cx, &r, tag)
@@ -82,7 +86,7 @@ func (h *channel) takeFlight(cx *context, tag uint64) (ledger.Record, *queue) {
 		if q != nil {
 			q.Unacked--
 			v.unacked--
-			q.flying -= v.sizeOf(&r.Ref)
+			q.flying -= size
 			if q.grouped() {
 				q.releaseGroup(cx, &r.Ref)
 			}

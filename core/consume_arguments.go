@@ -2,9 +2,9 @@ package core
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
+	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -21,36 +21,11 @@ func (q *queue) checkStreamArguments(arguments []byte) (Code, string) {
 		}
 		wrong := "it applies only to consumers of a stream"
 		if q.stream != nil {
-			wrong = checkStreamArgument(f.Key, f.Value)
+			wrong = settings.CheckStreamArgument(f.Key, f.Value)
 		}
 		if wrong != "" {
 			return CodePreconditionFailed, fmt.Sprintf("invalid arg '%s' for %s: %s", f.Key, q.vhost.named("queue", q.Name), wrong)
 		}
 	}
 	return CodeOK, ""
-}
-
-// checkStreamArgument returns what is wrong with an argument of a stream's consumer, or "".
-func checkStreamArgument(key string, value any) string {
-	switch key {
-	case argumentOffset: // checkReader checks its value
-	case "x-stream-filter":
-		values, isList := value.([]any)
-		if !isList {
-			values = []any{value}
-		}
-		if slices.ContainsFunc(values, func(v any) bool {
-			_, ok := v.(string)
-			return !ok
-		}) {
-			return "it must be a string or an array of strings"
-		}
-	case "x-stream-match-unfiltered":
-		if _, ok := value.(bool); !ok {
-			return "it must be a boolean"
-		}
-	default:
-		return "the supported arguments are x-stream-offset, x-stream-filter and x-stream-match-unfiltered"
-	}
-	return ""
 }

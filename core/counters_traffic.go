@@ -201,8 +201,9 @@ func (d *DeadLetters) count(q *queue, why annotation.Reason) {
 	}
 }
 
-// countDelayed adds n to the number of messages that wait at x's exchange, if x is such a message.
+// countDelayed counts a delayed message's bytes, and adds n to the number at its exchange if it waits at one.
 func (v *vhost) countDelayed(x *delayed, n int) {
+	x.countBytes(&v.sizes, n)
 	if x.Queue != 0 || x.Died != 0 {
 		return
 	}

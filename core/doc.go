@@ -33,7 +33,7 @@
 //   - grouping, groupkey: a queue's index of message groups; the key of a message's group
 //   - codec, packed: the encoding of rows; compact tables for the rows of a backlog
 //   - timerheap, logref: the order of deadlines; the counts of references to the log
-//   - restoreplan, arrival: the items of a restore; the estimated ages of a fragment's messages
+//   - restoreplan, arrival, sizes: the items of a restore; the estimated ages of a fragment's messages; sums of bytes
 //
 // # Files
 //
@@ -139,6 +139,7 @@
 //	tx           transactions
 //	               Owns: pending, settled. Writes: budget, channel, consume, counters, delayed, exact, machine, publish, query, session,
 //	               vhost.
+//	usage        the bytes and the memory of a vhost or queue
 //	vhost        creating and deleting this group's vhosts, their limits and parameters
 //	               Owns: vhost, vhostParameter. Writes: fragment, machine, row.
 //	watch        reports for the event exchange (_events) and the firehose, and the queues that hold them

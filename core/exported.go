@@ -40,6 +40,7 @@ const (
 	ParameterProtected = system.ParameterProtected
 	ParameterRestored  = system.ParameterRestored
 	ParameterSites     = system.ParameterSites
+	ParameterAudit     = system.ParameterAudit
 	ParameterTracing   = system.ParameterTracing
 )
 

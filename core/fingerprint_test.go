@@ -250,6 +250,7 @@ var derived = map[string]string{
 	"exchange.counters":            "counters",
 	"session.counted":              "counters",
 	"vhost.defaultExchange":        "counters",
+	"vhost.sizes":                  "sums over the messages",
 	"vhost.delayedAt":              "count over the delayed messages",
 	"vhost.delayedRestored":        "count over the delayed messages",
 	"vhost.delayedTotal":           "count over the delayed messages",

@@ -16,7 +16,7 @@ func (m *Machine) applyPiece(x *entry.Fragment, loc message.Loc) {
 	if h == nil {
 		return
 	}
-	h.PartBytes += uint64(len(x.Piece))
+	h.setPartBytes(h.PartBytes + uint64(len(x.Piece)))
 	if h.PartBytes > partBytesMax {
 		m.refuse(h, entry.KindFragment, CodePreconditionFailed, "the message exceeds the limit of 128 MiB: publish a smaller one")
 		return
@@ -27,12 +27,18 @@ func (m *Machine) applyPiece(x *entry.Fragment, loc message.Loc) {
 	m.touch(h)
 }
 
+func (h *channel) setPartBytes(bytes uint64) {
+	h.session.vhost.sizes.RemoveGathered(h.PartBytes)
+	h.session.vhost.sizes.AddGathered(bytes)
+	h.PartBytes = bytes
+}
+
 // takeParts removes the parts of a large message that a channel has collected. The caller takes
 // over their references to the log.
 func (h *channel) takeParts(cx *context) []message.Part {
 	parts := h.Parts
 	h.Parts = nil
-	h.PartBytes = 0
+	h.setPartBytes(0)
 	h.KeptParts = 0
 	cx.touch(h)
 	return parts
@@ -60,5 +66,5 @@ func (h *channel) dropResentParts(cx *context) {
 	}
 	cx.live.RemoveParts(h.Parts[h.KeptParts:])
 	h.Parts = h.Parts[:h.KeptParts]
-	h.PartBytes = uint64(partsBytes(h.Parts))
+	h.setPartBytes(uint64(partsBytes(h.Parts)))
 }

@@ -23,6 +23,9 @@ type VhostInfo struct {
 	// Retained counts MQTT's retained messages, and RetainedBytes their size with topics and properties.
 	Retained      int
 	RetainedBytes int64
+	// StoredBytes is the size of its messages in any state. A message counts once for each queue that has it.
+	StoredBytes uint64
+	MemoryBytes uint64 // approximate
 	// MaxQueues and MaxConnections are -1 for no limit.
 	MaxQueues, MaxConnections int64
 	// Fragments is set if the vhost is fragmented, and Fragment is the index of this group's fragment.
@@ -280,14 +283,18 @@ func (m *View) Nodes() []NodeInfo {
 // Vhosts lists the group's vhosts by name.
 func (m *View) Vhosts() []VhostInfo {
 	list := make([]VhostInfo, 0, len(m.vhosts))
-	for _, v := range m.vhosts {
-		if !v.listed() {
-			continue
-		}
-		list = append(list, v.info())
-	}
+	m.EachVhost(func(v VhostInfo) { list = append(list, v) })
 	slices.SortFunc(list, func(a, b VhostInfo) int { return cmp.Compare(a.Name, b.Name) })
 	return list
+}
+
+// EachVhost visits what Vhosts lists, in any order.
+func (m *View) EachVhost(visit func(VhostInfo)) {
+	for _, v := range m.vhosts {
+		if v.listed() {
+			visit(v.info())
+		}
+	}
 }
 
 func (v *vhost) info() VhostInfo {
@@ -305,6 +312,8 @@ func (v *vhost) info() VhostInfo {
 		Delayed:        v.delayedTotal,
 		Retained:       v.retained.len(),
 		RetainedBytes:  v.retained.bytes,
+		StoredBytes:    v.sizes.Total() + uint64(v.retained.bytes),
+		MemoryBytes:    v.memory(),
 		MaxQueues:      v.MaxQueues,
 		MaxConnections: v.MaxConnections,
 		Fragments:      v.Fragments,

@@ -570,6 +570,7 @@ func (m *Machine) dissolveQueue(q *queue) {
 	})
 	m.clearQueue(q)
 	if q.stream != nil {
+		v.sizes.RemoveQueued(q.stream.bytes)
 		m.endStream(q)
 	}
 	m.dropDelayed(q)

@@ -69,6 +69,7 @@ func (m *Machine) clearQueue(q *queue) {
 		})
 		q.ready.Clear(&m.queuePool)
 	}
+	q.vhost.sizes.RemoveQueued(q.bytes)
 	q.bytes = 0
 	q.bodies = 0
 	q.pulled = 0

@@ -16,7 +16,9 @@ func (q *queue) enqueue(cx *context, r ready.Ref) {
 	q.vhost.ready++
 	cx.steps += stepsCopy
 	cx.fingerprint += readyHash(q, &r)
-	q.bytes += q.vhost.sizeOf(&r)
+	size := q.vhost.sizeOf(&r)
+	q.bytes += size
+	q.vhost.sizes.AddQueued(size)
 	if q.vhost.isPulled(&r) {
 		q.pulled++
 	} else {
@@ -47,7 +49,9 @@ func (q *queue) taken(cx *context, r *ready.Ref) {
 	q.vhost.ready--
 	cx.steps += stepsVisit
 	cx.fingerprint -= readyHash(q, r)
-	q.bytes -= q.vhost.sizeOf(r)
+	size := q.vhost.sizeOf(r)
+	q.bytes -= size
+	q.vhost.sizes.RemoveQueued(size)
 	if q.vhost.isPulled(r) {
 		q.pulled--
 	} else {

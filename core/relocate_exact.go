@@ -95,6 +95,7 @@ func (in *importer) uncommitted() {
 	h := s.channel(number)
 	h.Pending = append(h.Pending, p)
 	s.pending += int32(p.weight())
+	in.v.sizes.AddGathered(p.storedBytes())
 	in.m.live.Add(uint64(p.Loc), p.Size)
 	in.m.live.AddParts(p.Parts)
 	in.m.touch(h)
@@ -128,7 +129,7 @@ func (in *importer) keptPart() {
 	}
 	h := s.channel(x.channel)
 	h.Parts = append(h.Parts, x.parts...)
-	h.PartBytes += uint64(partsBytes(x.parts))
+	h.setPartBytes(h.PartBytes + uint64(partsBytes(x.parts)))
 	h.KeptParts = uint32(len(h.Parts))
 	in.m.live.AddParts(x.parts)
 	in.m.touch(h)

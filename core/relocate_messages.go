@@ -136,6 +136,7 @@ func (in *importer) delivery() {
 	m.fingerprint += flightHash(h, d.tag, &r)
 	m.touch(h)
 	s.flying++
+	v.sizes.AddQueued(v.sizeOf(&ref))
 	if ref.Flags&flagGathered != 0 {
 		s.reserved++
 	}

@@ -233,7 +233,8 @@ func (r *restorer) segment(x *restoreplan.Item) error {
 	if s.Next > s.First {
 		s.closeSegment(&r.m.context)
 	}
-	s.bytes += x.Bytes - s.Bytes
+	s.shrink(s.Bytes)
+	s.grow(x.Bytes)
 	s.segment = segment{First: x.Offset, Bytes: x.Bytes}
 	s.Next = x.Offset
 	r.m.steps += stepsObject

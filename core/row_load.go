@@ -374,6 +374,7 @@ func (h *channel) countHoldings() {
 	s, v := h.session, h.session.vhost
 	s.flying += int32(h.flight.Len())
 	h.flight.Each(func(tag uint64, r *ledger.Record) {
+		v.sizes.AddQueued(v.sizeOf(&r.Ref))
 		if r.Flags&flagGathered != 0 {
 			s.reserved++
 		}
@@ -388,7 +389,9 @@ func (h *channel) countHoldings() {
 	})
 	for i := range h.Pending {
 		s.pending += int32(h.Pending[i].weight())
+		v.sizes.AddGathered(h.Pending[i].storedBytes())
 	}
+	v.sizes.AddGathered(h.PartBytes)
 }
 
 // linkQueue rebuilds a loaded queue's derived state: the round-robin order of its consumers, its
@@ -409,6 +412,7 @@ func (m *Machine) linkQueue(q *queue) error {
 			q.bodies += q.bodyOf(&r)
 		}
 	})
+	q.vhost.sizes.AddQueued(q.bytes)
 	if p := q.vhost.pulls; p != nil {
 		p.restock(q)
 	}

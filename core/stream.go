@@ -125,7 +125,7 @@ func (m *Machine) loadStream(c *codec.Coder) {
 	if s := m.streamOf(c, row.Vhost, row.Queue); s != nil {
 		s.streamRow = row
 		s.stored = true
-		s.bytes += row.Bytes
+		s.grow(row.Bytes)
 		s.count += row.Next - row.First
 	}
 }
@@ -135,7 +135,7 @@ func (m *Machine) loadSegment(c *codec.Coder) {
 	x.code(c)
 	if s := m.streamOf(c, x.Vhost, x.Queue); s != nil {
 		s.closed = append(s.closed, x)
-		s.bytes += x.Bytes
+		s.grow(x.Bytes)
 		s.count += x.Next - x.First
 	}
 }
@@ -253,7 +253,7 @@ func (m *Machine) keep(q *queue, r *ready.Ref) {
 	}
 	size := q.vhost.sizeOf(r)
 	s.Bytes += size
-	s.bytes += size
+	s.grow(size)
 	m.dropContent(q.vhost, r)
 	m.countKept(s, stamp)
 	m.retain(s)
@@ -308,6 +308,16 @@ func (s *streamState) spent(stamp int64) bool {
 	return (set.MaxAge != none && x.Until != 0 && x.Until+set.MaxAge <= stamp) || s.overfull()
 }
 
+func (s *streamState) grow(bytes uint64) {
+	s.bytes += bytes
+	s.queue.vhost.sizes.AddQueued(bytes)
+}
+
+func (s *streamState) shrink(bytes uint64) {
+	s.bytes -= bytes
+	s.queue.vhost.sizes.RemoveQueued(bytes)
+}
+
 func (s *streamState) overfull() bool {
 	return s.queue.set.StreamBytes != none && int64(s.bytes) > s.queue.set.StreamBytes && len(s.closed) > 0
 }
@@ -315,7 +325,7 @@ func (s *streamState) overfull() bool {
 // retain deletes the segments that exceed the stream's age or size limit.
 func (m *Machine) retain(s *streamState) {
 	for s.spent(m.header.Stamp) {
-		s.bytes -= s.oldest().Bytes
+		s.shrink(s.oldest().Bytes)
 		if len(s.closed) > 0 {
 			x := s.closed[0]
 			s.count -= x.Next - x.First

@@ -185,6 +185,7 @@ func (m *Machine) gather(h *channel, p *publication) {
 	m.live.Add(uint64(x.Loc), x.Size)
 	h.Pending = append(h.Pending, x)
 	h.session.pending += int32(x.weight())
+	h.session.vhost.sizes.AddGathered(x.storedBytes())
 	m.touch(h)
 	m.steps += stepsDecode + len(x.Routes) + x.Annotations.Data.Steps()
 	if text := h.checkGathered(&m.context); text != "" {
@@ -302,6 +303,7 @@ func (h *channel) takeTransaction(cx *context) ([]pending, []settled) {
 	h.gathered = gathered{}
 	for i := range p {
 		h.session.pending -= int32(p[i].weight())
+		h.session.vhost.sizes.RemoveGathered(p[i].storedBytes())
 	}
 	cx.steps += len(p) * stepsCommand
 	cx.touch(h)

@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/route"
 	"github.com/understudy-mq/understudy/core/internal/settings"
+	"github.com/understudy-mq/understudy/core/internal/sizes"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -181,6 +182,8 @@ type vhost struct {
 	freshIn     uint64 // Machine.commands when fresh was set
 	pulls       *pulls // nil unless it is a fragment
 	pulledBelow uint64 // messages with lower numbers came from another fragment
+
+	sizes sizes.Stored // Invariant: each sum equals a count over the vhost.
 
 	// ready and unacked count messages for listings.
 	//

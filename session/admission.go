@@ -58,9 +58,21 @@ func (a *admissions) renew() {
 // hasRoom reports whether the node takes so many bytes of publishes, and counts them if publishers
 // are blocked.
 func (in *Intake) hasRoom(bytes int) bool {
-	_, blocked := in.flow.Blocked(in.vhost)
-	return !blocked || in.flow.admissions.take(in.user, bytes, in.closing)
+	w := in.flow.waits.Load()
+	if w == nil {
+		return true
+	}
+	m := w.budgets[in.vhost].meter
+	if m != nil && !in.closing && m.reason(WorkerBytes) != "" {
+		m.refusedWorker.Store(true)
+		return false
+	}
+	// A vhost at its own limit takes none of the room that the others' workers need in an alarm.
+	return (w.outage(in.vhost) == "" && (m == nil || !in.closing)) || in.flow.admissions.take(in.user, bytes, in.closing)
 }
+
+// OverBudget reports whether the client's vhost has no credit left.
+func (in *Intake) OverBudget() bool { return in.flow.overBudget(in.vhost) != nil }
 
 // MayWithhold is false if Withholds is false for every publish. It is cheaper than Withholds.
 func (in *Intake) MayWithhold() bool { return in.closing || in.flow.waits.Load() != nil }
@@ -74,7 +86,10 @@ func (in *Intake) Withholds(confirmed bool) bool {
 // Admit is called for a settlement that follows withheld publishes. If the node has room for them, it
 // calls process, during which no publish has to wait, and returns true.
 func (in *Intake) Admit(process func()) bool {
-	if in.admitting || (!in.exempt && !in.hasRoom(in.withheldBytes)) {
+	if in.admitting {
+		return false
+	}
+	if in.awaitsRoom = !in.exempt && !in.hasRoom(in.withheldBytes); in.awaitsRoom {
 		return false
 	}
 	in.admitting = true
@@ -82,6 +97,9 @@ func (in *Intake) Admit(process func()) bool {
 	in.admitting = false
 	return true
 }
+
+// AwaitsRoom reports whether Admit has refused input that is still withheld. The caller repeats it after a change of the Flow.
+func (in *Intake) AwaitsRoom() bool { return in.awaitsRoom }
 
 // AdmitLast is Admit for a client that disconnects. Such clients get only half of the room, because
 // workers could not end an alarm without the rest.

@@ -76,6 +76,11 @@ func (b *Broker) Connect(ctx context.Context, a Attach, e Endpoint) (*Session, e
 	if err := b.admit(ctx, &a); err != nil {
 		return nil, err
 	}
+	if a.Part == nil && (a.Exact == nil || !a.Exact.Resumes) { // a sidecar's resume is no new connection of its application
+		if err := b.flow.awaitTurn(ctx, a.Vhost); err != nil {
+			return nil, err
+		}
+	}
 	return b.attach(ctx, a, e, true)
 }
 
@@ -206,6 +211,7 @@ func (b *Broker) newSession(a Attach, e Endpoint, home Home, g *group) *Session 
 	}
 	if a.User != "" { // the broker's own reports keep their times
 		s.timestamps = b.o.Timestamps
+		s.meter = b.flow.meter(a.Vhost)
 	}
 	if home.Fragments != "" {
 		s.fragments = b.o.Fragments

@@ -15,10 +15,12 @@ const blockedBytesMax = 64 << 20
 // protocol allows. Operations that free space continue. Flow is safe from any goroutine, and its
 // zero value blocks nobody.
 type Flow struct {
-	waits    atomic.Pointer[waits] // nil if no client is blocked or delayed
-	blocked  atomic.Int64          // bytes that endpoints buffer for blocked publishers
-	mu       sync.Mutex            // guards changes
-	watchers map[*func()]struct{}
+	waits   atomic.Pointer[waits] // nil if no client is blocked or delayed
+	blocked atomic.Int64          // bytes that endpoints buffer for blocked publishers
+
+	mu          sync.Mutex        // guards changes, and the next two fields
+	meters      map[string]*meter // by vhost
+	usualCredit Credit
 
 	allowance  allowance // of the current alarm
 	admissions admissions
@@ -30,24 +32,21 @@ type waits struct {
 	vhosts map[string]string // reasons that block a single vhost, by vhost
 	alarms map[string]string // alarms on the nodes of a vhost's Raft group, by vhost
 
-	delayed map[string]bool // see SetDelayed
+	budgets map[string]exhausted // by vhost
+	delayed map[string]bool      // see SetDelayed
 }
 
 // Blocked reports whether the publishers of a vhost have to wait, and why ("low on disk", in
 // RabbitMQ's words).
 func (f *Flow) Blocked(vhost string) (reason string, yes bool) {
-	w := f.waits.Load()
-	switch {
-	case w == nil:
-		return "", false
-	case w.all != "":
-		return w.all, true
+	if w := f.waits.Load(); w != nil {
+		reason = cmp.Or(w.outage(vhost), w.budgets[vhost].reason)
 	}
-	if reason, yes = w.vhosts[vhost]; !yes {
-		reason, yes = w.alarms[vhost]
-	}
-	return reason, yes
+	return reason, reason != ""
 }
+
+// outage returns the reason that blocks a vhost whatever its budget, or "".
+func (w *waits) outage(vhost string) string { return cmp.Or(w.all, w.vhosts[vhost], w.alarms[vhost]) }
 
 // alarm returns the reason of the memory or disk alarm that applies to a vhost, or "". Unlike
 // Blocked, it ignores a wait for the standby.
@@ -98,36 +97,38 @@ func (f *Flow) change(set func(*waits)) {
 	next := was
 	set(&next)
 	sameReasons := next.all == was.all && maps.Equal(next.vhosts, was.vhosts) && maps.Equal(next.alarms, was.alarms)
-	if sameReasons && maps.Equal(next.delayed, was.delayed) {
+	concernsAll := !sameReasons || !maps.Equal(next.delayed, was.delayed)
+	if !concernsAll && maps.Equal(next.budgets, was.budgets) {
 		return
 	}
-	if next.all == "" && len(next.alarms) == 0 {
+	if concernsAll && next.all == "" && len(next.alarms) == 0 {
 		f.allowance.renew()
 		f.admissions.renew()
 	}
-	if next.all == "" && len(next.vhosts)+len(next.alarms)+len(next.delayed) == 0 {
+	if next.all == "" && len(next.vhosts)+len(next.alarms)+len(next.delayed)+len(next.budgets) == 0 {
 		f.waits.Store(nil)
 	} else {
 		f.waits.Store(&next)
 	}
-	for w := range f.watchers {
-		(*w)()
+	for vhost, m := range f.meters {
+		// A vhost at its rate is blocked many times a second, which must not wake the connections of others.
+		if concernsAll || next.budgets[vhost] != was.budgets[vhost] {
+			m.notify()
+		}
 	}
 }
 
-// Watch calls changed after every change, until stop is called. changed must not block, or call
+// Watch calls changed after every change that may concern a vhost, until stop is called. changed must not block, or call
 // Watch or stop.
-func (f *Flow) Watch(changed func()) (stop func()) {
+func (f *Flow) Watch(vhost string, changed func()) (stop func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.watchers == nil {
-		f.watchers = map[*func()]struct{}{}
-	}
-	f.watchers[&changed] = struct{}{}
+	m := f.meterOf(vhost)
+	m.watchers[&changed] = struct{}{}
 	return func() {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		delete(f.watchers, &changed)
+		delete(m.watchers, &changed)
 	}
 }
 

@@ -30,9 +30,10 @@ type Intake struct {
 	withheldBytes int  // this connection's share of Flow.blocked
 	nodeFull      bool // the node's limit was reached when withheldBytes last changed
 
-	admitting bool // Admit is running
-	exempt    bool // see Exempt
-	closing   bool // see BeginClose
+	admitting  bool // Admit is running
+	awaitsRoom bool // see AwaitsRoom
+	exempt     bool // see Exempt
+	closing    bool // see BeginClose
 }
 
 // NewIntake returns the Intake of a client that has not logged in yet.
@@ -112,6 +113,7 @@ func (in *Intake) Blocked() (reason string, yes bool) {
 // connection and of the node. The connection must Release all of it before it ends.
 func (in *Intake) Withhold(bytes int) {
 	in.withheldBytes += bytes
+	in.awaitsRoom = in.awaitsRoom && in.withheldBytes > 0
 	in.nodeFull = !in.flow.KeepBack(bytes)
 }
 

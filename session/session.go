@@ -104,6 +104,7 @@ type Session struct {
 
 	publishes uint64         // among the commands in buf
 	published *atomic.Uint64 // Attach.Published
+	meter     *meter         // nil for the broker's reports
 
 	promises promises
 	exact    *Exact // nil unless it is an exact session
@@ -325,6 +326,7 @@ func (s *Session) publish(x *entry.Publish, rec *message.Record) {
 	b := entry.AppendPublishHead(s.buf, x, message.RecordBytes(rec))
 	s.buf = append(message.AppendRecord(b, rec), rec.Body...) // one assignment, so that a panic cannot leave half a command
 	s.publishes++
+	s.meter.countMessage()
 	s.encoded()
 }
 
@@ -368,6 +370,7 @@ func (s *Session) FragmentOf(channel uint16, pieces [][]byte) {
 		size += len(p)
 	}
 	s.buf = entry.AppendFragmentHead(s.buf, s.ref(channel), size)
+	s.meter.countBytes(size)
 	if s.exact == nil {
 		s.n++
 		s.later = false
@@ -438,8 +441,11 @@ func (s *Session) submitWith(submit func([]byte, int) error) error {
 		return s.err
 	}
 	s.pause.await(s.endpoint)
-	if s.publishes > 0 && s.published != nil {
-		s.published.Add(s.publishes)
+	if s.publishes > 0 {
+		if s.published != nil {
+			s.published.Add(s.publishes)
+		}
+		s.meter.countBytes(len(s.buf))
 		s.publishes = 0
 	}
 	s.err = submit(s.buf, s.n)

@@ -147,7 +147,7 @@ func (c *Conn) Attach(a session.Attach, about Info) (Session, error) {
 	defer c.closeIfRefused()
 	defer c.reportConnection(Watcher.Opened)
 	defer c.opened()
-	c.unwatch = c.opts.Flow.Watch(c.flowChanged)
+	c.unwatch = c.opts.Flow.Watch(a.Vhost, c.flowChanged)
 	c.attached = true
 	c.mu.Lock()
 	defer c.mu.Unlock()

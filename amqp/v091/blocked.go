@@ -154,6 +154,9 @@ func (r *receiver) FlowChanged() {
 		r.followFlow()
 	}
 	if _, blocked := r.intake.Blocked(); blocked {
+		if r.intake.AwaitsRoom() {
+			r.admit()
+		}
 		return
 	}
 	r.tellUnblocked()

@@ -107,7 +107,7 @@ func (r *receiver) admitsFor(ch *channel, f *wire.Frame) bool {
 // passesAlarm counts a frame during an alarm, and reports whether it is within the grace.
 func (r *receiver) passesAlarm(f *wire.Frame) bool {
 	t := r.tunnel
-	if t.grace > 0 && len(r.blocked.frames) == 0 {
+	if t.grace > 0 && len(r.blocked.frames) == 0 && !r.intake.OverBudget() { // the grace would exceed a small budget
 		if _, blocked := r.opts.Flow.Blocked(r.vhost); blocked {
 			t.grace -= len(f.Payload) + wire.FrameOverhead
 		}

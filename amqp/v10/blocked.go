@@ -16,6 +16,9 @@ func (r *receiver) FlowChanged() {
 		r.release()
 		return
 	}
+	if r.blocked && r.consumerWaits { // a settlement has found no room, which a vhost's next credit may have
+		r.intake.Exempt()
+	}
 	_, blocked := r.intake.Blocked()
 	if r.session == nil || blocked == r.blocked {
 		return
@@ -34,6 +37,15 @@ func (r *receiver) FlowChanged() {
 	}
 }
 
+// isBlocked reports whether publishers are blocked. One read can have a link's whole credit, so the end of the vhost's
+// budget must not wait for the next one.
+func (r *receiver) isBlocked() bool {
+	if !r.blocked && r.intake.OverBudget() {
+		r.FlowChanged()
+	}
+	return r.blocked
+}
+
 // Full implements endpoint.Receiver.
 func (r *receiver) Full() bool { return r.intake.Full() }
 
@@ -43,11 +55,15 @@ func (r *receiver) withholds(frame []byte, channel uint16, code wire.Code, list 
 	settles := code == wire.CodeDisposition && r.publishes && r.settlesAtOnce(list)
 	switch {
 	case !r.intake.Closing():
+		// A link's credit can cover gigabytes, so a vhost's budget also holds back the transfers. A consumer's flow passes them.
+		overBudget := code == wire.CodeTransfer && r.intake.OverBudget()
+		settles = settles || (code == wire.CodeFlow && len(r.withheld) > 0 && r.consumes())
 		if settles {
 			r.intake.Exempt()
 			r.FlowChanged()
 		}
-		return r.keepIf(settles && r.blocked, frame)
+		r.consumerWaits = r.consumerWaits || (settles && r.blocked)
+		return r.keepIf((settles || overBudget) && r.blocked, frame)
 	case settles && r.blocked: // dropped, because the client may have unsent messages
 		return true
 	case code == wire.CodeTransfer && r.awaitsOutcome(channel, list):
@@ -96,7 +112,7 @@ func (r *receiver) release() { r.Input(r.takeWithheld()) }
 
 func (r *receiver) takeWithheld() []byte {
 	frames := r.withheld
-	r.withheld = nil
+	r.withheld, r.consumerWaits = nil, false
 	r.intake.Release(len(frames))
 	return frames
 }

@@ -41,33 +41,34 @@ type receiver struct {
 	out    *endpoint.Outbox
 	shared *shared
 
-	phase        phase
-	user         string
-	vhost        string
-	container    string // the client's container-id
-	session      *commands
-	intake       session.Intake
-	call         func(func(*receiver)) // schedules a function on the reading goroutine
-	sessions     map[uint16]*inSession // by channel
-	recent       *inSession            // session of the last frame; nil once it has ended
-	channels     channels
-	attached     attached
-	transactions map[string]*transaction // by id
-	declared     uint32                  // number of transactions declared so far
-	blocked      bool                    // publishers get no more credit
-	publishes    bool                    // the client has attached a link that publishes messages
-	withheld     []byte                  // a frame that has to wait, and all frames after it
-	gathered     int                     // octets of unfinished messages
-	gathering    int                     // their number
-	exchange     string                  // an exchange that was found to exist during this read burst
-	temporary    string                  // a temporary topic that was found to exist during this read burst
-	ended        map[uint16]uint32       // by channel, the links that have ended since the first transaction
-	localPort    string                  // the port to which the client has connected
-	secure       bool                    // the client uses TLS
-	remote       bool                    // the front end runs in a sidecar
-	sole         bool                    // no other connection has the container-id
-	watched      []*link                 // browsers that wait for new messages
-	api          apiRequests
+	phase         phase
+	user          string
+	vhost         string
+	container     string // the client's container-id
+	session       *commands
+	intake        session.Intake
+	call          func(func(*receiver)) // schedules a function on the reading goroutine
+	sessions      map[uint16]*inSession // by channel
+	recent        *inSession            // session of the last frame; nil once it has ended
+	channels      channels
+	attached      attached
+	transactions  map[string]*transaction // by id
+	declared      uint32                  // number of transactions declared so far
+	blocked       bool                    // publishers get no more credit
+	publishes     bool                    // the client has attached a link that publishes messages
+	withheld      []byte                  // a frame that has to wait, and all frames after it
+	consumerWaits bool                    // withheld has a settlement or a flow
+	gathered      int                     // octets of unfinished messages
+	gathering     int                     // their number
+	exchange      string                  // an exchange that was found to exist during this read burst
+	temporary     string                  // a temporary topic that was found to exist during this read burst
+	ended         map[uint16]uint32       // by channel, the links that have ended since the first transaction
+	localPort     string                  // the port to which the client has connected
+	secure        bool                    // the client uses TLS
+	remote        bool                    // the front end runs in a sidecar
+	sole          bool                    // no other connection has the container-id
+	watched       []*link                 // browsers that wait for new messages
+	api           apiRequests
 
 	record message.Record // scratch; a local variable would escape to the heap
 	list   []byte         // scratch: a property list
@@ -231,7 +232,7 @@ func (r *receiver) take(b []byte) *fault {
 		return nil
 	case r.phase == closing:
 		return nil
-	case (r.blocked || r.intake.Closing()) && r.withholds(b, f.Channel, code, list):
+	case (r.isBlocked() || r.intake.Closing()) && r.withholds(b, f.Channel, code, list):
 		return nil
 	}
 	return r.sessionFrame(f.Channel, code, list, payload)

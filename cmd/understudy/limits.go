@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/text/units"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
@@ -30,6 +31,13 @@ func limitsCommand(kind, names string) *cobra.Command {
 			return show(c, base+"/"+url.PathEscape(args[0]))
 		}),
 		verb("set "+owner+" LIMIT NUMBER", "Set one of the limits "+names, cobra.ExactArgs(3), func(c *client, args []string) error {
+			if args[1] == api.LimitBytes {
+				bytes, ok := units.Size(args[2])
+				if !ok || bytes < 0 {
+					return console.Usagef("%q is not a size, such as 500MiB or 20GiB", args[2])
+				}
+				return c.Put(path(args), api.NewLimit{Value: &bytes})
+			}
 			n, err := strconv.ParseUint(args[2], 10, 31)
 			if err != nil {
 				return console.Usagef("%q is not a whole number from 0 to 2147483647", args[2])

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -103,7 +104,7 @@ func userPath(name string) string { return "/api/users/" + url.PathEscape(name) 
 
 func limitsText(limits map[string]int) string {
 	var all []string
-	for _, name := range []string{"max-connections", "max-channels", "max-queues"} {
+	for _, name := range slices.Insert(slices.Clone(api.VhostLimitNames), 1, api.LimitChannels) {
 		if n, ok := limits[name]; ok {
 			all = append(all, fmt.Sprintf("%s=%d", name, n))
 		}

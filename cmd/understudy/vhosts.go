@@ -16,7 +16,7 @@ import (
 func vhostsCommand() *cobra.Command {
 	return group("vhosts", "Manage virtual hosts", listVhosts(), addVhost(), moveVhost(), restoreVhost(),
 		showVerb("Show a virtual host's settings, placement and totals", adminclient.VhostPath),
-		deleteVhost(), limitsCommand("vhost", "max-connections and max-queues"))
+		deleteVhost(), limitsCommand("vhost", strings.Join(api.VhostLimitNames, ", ")))
 }
 
 func deleteVhost() *cobra.Command {
@@ -49,7 +49,8 @@ func listVhosts() *cobra.Command {
 		if printed, err := c.get("/api/vhosts", &all); err != nil || printed {
 			return err
 		}
-		err := tableOf(c.out, []string{"NAME", "GROUP", "MESSAGES", "STATE", "DESCRIPTION", "TAGS", "CLASS"}, all, func(v api.Vhost) []any {
+		header := []string{"NAME", "GROUP", "MESSAGES", "STATE", "DESCRIPTION", "TAGS", "CLASS", "STORED", "PUBLISHES/S"}
+		err := tableOf(c.out, header, all, func(v api.Vhost) []any {
 			state := ""
 			for _, s := range v.ClusterState { // the map has only the responding node's state
 				state = s
@@ -58,7 +59,14 @@ func listVhosts() *cobra.Command {
 			if v.Fragments > 0 {
 				where = console.Joined(v.Groups)
 			}
-			return []any{v.Name, where, v.Messages, state, v.Description, strings.Join(v.Tags, ","), v.Class}
+			stored, published := console.Bytes(int64(v.StoredBytes)), fmt.Sprintf("%.0f", publishRate(&v))
+			if limit, set := v.Limits[api.LimitBytes]; set && limit >= 0 {
+				stored += " of " + console.Bytes(limit)
+			}
+			if limit, set := v.Limits[api.LimitPublishRate]; set && limit >= 0 {
+				published += fmt.Sprint(" of ", limit)
+			}
+			return []any{v.Name, where, v.Messages, state, v.Description, strings.Join(v.Tags, ","), v.Class, stored, published}
 		})
 		for _, v := range all {
 			printWaiting(c.out, "vhost '"+v.Name+"'", v.Waiting)
@@ -71,6 +79,12 @@ func listVhosts() *cobra.Command {
 		}
 		return err
 	})
+}
+
+func publishRate(v *api.Vhost) float64 {
+	details, _ := v.MessageStats["publish_details"].(map[string]any)
+	rate, _ := details["rate"].(float64)
+	return rate
 }
 
 func addVhost() *cobra.Command {

@@ -495,6 +495,17 @@ const (
 	RestoreInPlace Gate = 8
 )
 
+// The changes of feature level 8 that let teams share a cluster.
+const (
+	// Before: a vhost's bytes and rates have no limits, because older nodes would not keep to them.
+	// After: they can be set.
+	VhostBudgets Gate = 8
+
+	// Before: the audit log stays in the nodes' files, because older nodes would read all its records at each change.
+	// After: the system group has its changes too.
+	ReplicatedAudit Gate = 8
+)
+
 // The changes of feature level 8 that concern operators' moves and removals.
 const (
 	// Before: a moved dead letter that returns to a queue in which it has died is dropped as a cycle.

@@ -147,6 +147,8 @@ func (r *receiver) FlowChanged() {
 	}
 	if _, blocked := r.intake.Blocked(); !blocked {
 		r.release()
+	} else if r.intake.AwaitsRoom() {
+		r.intake.Admit(r.release)
 	}
 }
 

@@ -53,6 +53,8 @@ type Cluster interface {
 	History(ctx context.Context, from int64) api.History
 	// Audit returns lines from all nodes' audit logs, newest first.
 	Audit(ctx context.Context, ask api.AuditAsk) []api.AuditLine
+	// AwaitRecords returns once the cluster has this node's changes in its replicated audit log, or cannot take any.
+	AwaitRecords(ctx context.Context) error
 	// Record writes a line without details to the audit log.
 	Record(ctx context.Context, e audit.Event)
 	// LoginAttempts returns the login counters of the named node. Errors: NotFound, Unavailable.

@@ -117,6 +117,8 @@ func (f *fake) LoginAttempts(_ context.Context, node string) ([]api.LoginAttempt
 	}
 	return []api.LoginAttempts{{Protocol: "http", All: 3, Failed: 1, Succeeded: 2}}, nil
 }
+func (f *fake) AwaitRecords(context.Context) error { return nil }
+
 func (f *fake) Record(context.Context, audit.Event) {}
 
 func (f *fake) AddMember(_ context.Context, _ string, m api.NewMember) error {

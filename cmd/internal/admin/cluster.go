@@ -170,6 +170,9 @@ func (h *Handler) audit(w http.ResponseWriter, r *http.Request) {
 	if before := q.read("before", 0, 0, math.MaxInt); before > 0 {
 		ask.Before = time.UnixMilli(int64(before))
 	}
+	if since := q.read("since", 0, 0, math.MaxInt); since > 0 {
+		ask.Since = time.UnixMilli(int64(since))
+	}
 	if !q.refused(w) {
 		answer(w, http.StatusOK, h.o.Cluster.Audit(r.Context(), ask))
 	}

@@ -73,6 +73,9 @@ func (h *Handler) failoverForbidsStop() string {
 // standbyTimeout is how long the answer to a change waits for the standby.
 const standbyTimeout = 10 * time.Second
 
+// recordTimeout is how long the routes of siteOnly wait for the replication of their records.
+const recordTimeout = time.Second
+
 // siteOnly are the routes whose changes are not replicated, and so do not wait for the standby.
 // Some of them are needed to repair replication.
 var siteOnly = []string{
@@ -82,6 +85,9 @@ var siteOnly = []string{
 
 var errUnreplicated = errors.New("the change was made on this site, but the standby does not have it yet, so a failover would undo it: " +
 	"check `understudy standby status`, and repeat the request")
+
+var errUnrecorded = errors.New("the change was made, but the cluster has not stored its record in the audit log yet: " +
+	"check `understudy problems`, and repeat the request")
 
 var errContested = errors.New("this cluster refuses clients, because another site may have the current data: see `understudy problems`")
 
@@ -99,23 +105,36 @@ func (h *Handler) asClient(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// replicated delays the success of a change until a failover would keep the change.
+// replicated delays the success of a change until a failover would keep the change, and its record in the audit log.
 func (h *Handler) replicated(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		local := slices.ContainsFunc(siteOnly, func(prefix string) bool { return strings.HasPrefix(r.URL.EscapedPath(), prefix) })
-		if h.o.Failover != nil && !local && r.Method != http.MethodGet && r.Method != http.MethodHead {
+		if h.o.Failover != nil && r.Method != http.MethodGet && r.Method != http.MethodHead {
 			w = &heldAnswer{ResponseWriter: w, check: func(status int) error {
 				if status/100 != 2 {
 					return nil
 				}
-				ctx, cancel := context.WithTimeout(r.Context(), standbyTimeout)
-				defer cancel()
-				if h.o.Failover.AwaitStandby(ctx) != nil {
-					return api.Unavailable{Err: errUnreplicated}
-				}
-				return nil
+				return h.awaitReplication(r)
 			}}
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+func (h *Handler) awaitReplication(r *http.Request) error {
+	local := slices.ContainsFunc(siteOnly, func(prefix string) bool { return strings.HasPrefix(r.URL.EscapedPath(), prefix) })
+	timeout := standbyTimeout
+	if local {
+		timeout = recordTimeout
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), timeout)
+	defer cancel()
+	switch err := h.o.Cluster.AwaitRecords(ctx); {
+	case local:
+		_ = h.o.Failover.AwaitStandby(ctx) // otherwise the record follows later
+	case err != nil:
+		return api.Unavailable{Err: errUnrecorded}
+	case h.o.Failover.AwaitStandby(ctx) != nil:
+		return api.Unavailable{Err: errUnreplicated}
+	}
+	return nil
 }

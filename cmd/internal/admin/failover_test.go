@@ -14,7 +14,7 @@ type absentStandby struct{ Failover }
 func (absentStandby) AwaitStandby(context.Context) error { return context.DeadlineExceeded }
 
 func TestAChangeThatTheStandbyLacksIsNoSuccess(t *testing.T) {
-	h := &Handler{o: Options{Failover: absentStandby{}}}
+	h := &Handler{o: Options{Failover: absentStandby{}, Cluster: &fake{}}}
 	for _, c := range []struct {
 		method, path string
 		status, want int // 0 is a body without a status

@@ -19,7 +19,7 @@ var purposes = map[string]string{
 	"/health/live":                      "200 while the process responds",
 	"/health/ready":                     "200 while the node is [ready](monitoring.md#health-checks) and not [slow](monitoring.md#slow-nodes), otherwise 503 with the reason",
 	"/health/active":                    "200 only while this node serves clients and is not [slow](monitoring.md#slow-nodes); for load balancers",
-	"/health/cluster":                   "200 while the cluster's health verdict is `ok`, otherwise 503 with the ids of the problems",
+	"/health/cluster":                   "200 while the cluster's health is `ok` but for single vhosts' problems, otherwise 503 with the ids of the problems",
 	"/health/may-stop":                  "200 while every Raft group in which this node votes keeps its quorum without it",
 	"/metrics":                          "[metrics](#metrics) for Prometheus",
 	"/metrics/per-object":               "metrics for each queue, channel and connection",

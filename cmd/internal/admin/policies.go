@@ -21,7 +21,7 @@ type Policies interface {
 	// VhostLimits lists the limits of a vhost, or of all vhosts if vhost is "". It omits vhosts
 	// without limits.
 	VhostLimits(vhost string) []api.VhostLimits
-	// SetVhostLimit sets max-queues or max-connections; a negative value is no limit.
+	// SetVhostLimit sets one of api.VhostLimitNames; a negative value is no limit.
 	SetVhostLimit(ctx context.Context, by, vhost, limit string, value int64) error
 }
 
@@ -139,7 +139,10 @@ func (h *Handler) setVhostLimits(w http.ResponseWriter, r *http.Request, values 
 	if !ok {
 		return
 	}
-	all := map[string]int64{"max-connections": -1, "max-queues": -1}
+	all := map[string]int64{}
+	for _, name := range api.VhostLimitNames {
+		all[name] = -1
+	}
 	for name, value := range values {
 		if _, known := all[name]; !known {
 			fail(w, http.StatusBadRequest, "bad_request", "Validation failed\n\nunrecognised limit '"+name+"'\n")

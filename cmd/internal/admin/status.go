@@ -69,7 +69,9 @@ func (h *Handler) whileActive(check http.HandlerFunc) http.HandlerFunc {
 // only problem ids.
 func (h *Handler) clusterHealth(w http.ResponseWriter, _ *http.Request) {
 	s := h.o.Health.Assess()
-	if s.Verdict == api.VerdictOK {
+	ofCluster := func(p api.Problem) bool { return p.Vhost == "" }
+	onlyVhosts := len(s.Problems) > 0 && len(s.Unknown) == 0 && !slices.ContainsFunc(s.Problems, ofCluster)
+	if s.Verdict == api.VerdictOK || onlyVhosts {
 		healthy(w)
 		return
 	}

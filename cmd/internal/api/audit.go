@@ -2,11 +2,12 @@ package api
 
 import "time"
 
-// AuditLine is one row of /api/audit: a line of a node's audit.jsonl.
+// AuditLine is one row of /api/audit: a replicated change, or a line of a node's audit.jsonl.
 type AuditLine struct {
 	Time  time.Time `json:"time"`
 	Node  string    `json:"node"`
-	Event string    `json:"event"` // login, login_refused, denied, or what was changed: user_put, ...
+	Site  string    `json:"site,omitempty"` // the setting site-name of that node
+	Event string    `json:"event"`          // login, login_refused, denied, or what was changed: user_put, ...
 	User  string    `json:"user,omitempty"`
 	By    string    `json:"by,omitempty"` // the user who made the change
 	Peer  string    `json:"peer,omitempty"`
@@ -28,6 +29,7 @@ type AuditLine struct {
 // AuditAsk is the query of /api/audit.
 type AuditAsk struct {
 	Count   int       `json:"count"`
+	Since   time.Time `json:"-"`       // the node that asks the others applies it
 	Before  time.Time `json:"before"`  // the zero time for now
 	Changes bool      `json:"changes"` // omit logins and denied requests
 }

@@ -29,6 +29,21 @@ const (
 	LimitChannels    = "max-channels"
 )
 
+// The limits that a vhost may have, besides LimitConnections.
+const (
+	LimitQueues         = "max-queues"
+	LimitBytes          = "max-bytes"
+	LimitPublishRate    = "max-publish-rate"
+	LimitConnectionRate = "max-connection-rate"
+)
+
+var (
+	// BudgetLimits are the limits of a vhost that RabbitMQ does not have.
+	BudgetLimits = []string{LimitBytes, LimitPublishRate, LimitConnectionRate}
+	// VhostLimitNames are all limits of a vhost.
+	VhostLimitNames = append([]string{LimitConnections, LimitQueues}, BudgetLimits...)
+)
+
 // LoginLasts is the maximum duration of a web UI login.
 const LoginLasts = 8 * time.Hour
 

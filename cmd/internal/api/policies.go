@@ -1,6 +1,10 @@
 package api
 
-import "encoding/json"
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+)
 
 // Policy is one row of /api/policies and /api/operator-policies.
 type Policy struct {
@@ -21,11 +25,26 @@ type NewPolicy struct {
 	Priority   int64                      `json:"priority"`           // never omitted: RabbitMQ requires it in definitions
 }
 
-// VhostLimits is one row of /api/vhost-limits. Value has max-queues and max-connections, those that
-// are set.
+// VhostLimits is one row of /api/vhost-limits. Value has those of VhostLimitNames that are set.
 type VhostLimits struct {
 	Vhost string           `json:"vhost"`
 	Value map[string]int64 `json:"value"`
+}
+
+// WithoutBudget returns those of a vhost's encoded limits that RabbitMQ has too, or nil if only others are set.
+func WithoutBudget(encoded json.RawMessage) json.RawMessage {
+	var limits map[string]json.RawMessage
+	_ = json.Unmarshal(encoded, &limits) // a malformed value stays as it is
+	all := len(limits)
+	maps.DeleteFunc(limits, func(name string, _ json.RawMessage) bool { return slices.Contains(BudgetLimits, name) })
+	switch len(limits) {
+	case all:
+		return encoded
+	case 0:
+		return nil
+	}
+	encoded, _ = json.Marshal(limits) // they were decoded
+	return encoded
 }
 
 // NewLimits is the body of PUT /api/parameters/vhost-limits/VHOST/limits. It replaces all limits of

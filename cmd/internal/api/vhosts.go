@@ -24,6 +24,10 @@ type Vhost struct {
 	// properties.
 	RetainedMessages int   `json:"retained_messages"`
 	RetainedBytes    int64 `json:"retained_bytes"`
+	// StoredBytes is the size of its messages in any state, as the limit max-bytes counts them.
+	StoredBytes uint64 `json:"stored_bytes"`
+	// Limits has the limits that are set, as in /api/vhost-limits.
+	Limits map[string]int64 `json:"limits,omitempty"`
 	// Waiting describes the limit that delays the vhost's commands. It is absent if none does.
 	Waiting string `json:"waiting,omitempty"`
 	// Restoring is set while its restore from a backup is incomplete. It refuses clients until then.

@@ -7,6 +7,7 @@ type Problem struct {
 	Since    int64    `json:"since"`    // Unix ms
 	Node     string   `json:"node,omitempty"`
 	About    string   `json:"about,omitempty"` // the affected group, certificate or standby
+	Vhost    string   `json:"vhost,omitempty"` // set if the problem concerns only this vhost, and not the cluster's health
 	Nodes    []string `json:"nodes,omitempty"` // all nodes concerned; Node is the first of them, or empty
 	What     string   `json:"what"`
 	Why      string   `json:"why"`
@@ -29,6 +30,7 @@ const (
 	ProblemRedelivery     = "redelivery-loop"
 	ProblemLettersWait    = "dead-letters-wait"
 	ProblemQueuePaused    = "queue-paused"
+	ProblemVhostFull      = "vhost-full"
 	ProblemSharedID       = "session-conflict"
 	ProblemIgnored        = "argument-ignored"
 	ProblemShortTTL       = "short-ttl"

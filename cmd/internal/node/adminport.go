@@ -120,6 +120,7 @@ func (n *Node) openManagement() (err error) {
 	n.capacity = capacity.New(capacity.Options{Groups: n.groups, Dir: n.dir, Disk: n.space, Alarms: n.alarms, Connections: n.clients.Open})
 	n.management = management.New(management.Options{
 		Capacity:   n.capacity.Last,
+		Budgets:    n.budgets.Problems,
 		Timeline:   n.timeline,
 		Process:    n.readProcess,
 		Config:     n.cfg,
@@ -131,6 +132,7 @@ func (n *Node) openManagement() (err error) {
 		Version:    n.o.Version,
 		Logger:     n.log,
 		Audit:      n.audit,
+		Trail:      n.trail,
 		Events:     n.reports.Hub,
 		Tasks:      n.runner,
 		Accounts:   n.accounts,

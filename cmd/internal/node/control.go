@@ -54,7 +54,7 @@ func (c *Control) SetAlarmLimits(ctx context.Context, change api.AlarmLimits, by
 	}
 	text := fmt.Sprintf("memory: %d bytes, free disk: %d bytes", limits.MemoryBytes(r), limits.DiskBytes(r))
 	n.log.Info("the alarm limits are changed until the next start", "by", by, "limits", text)
-	n.audit.Keep(audit.Event{Event: "alarm_limits_set", By: by, Principal: audit.PrincipalOf(ctx), Text: text})
+	n.audit.Keep(audit.CallerOf(ctx).Did(audit.Event{Event: "alarm_limits_set", By: by, Text: text}))
 	return nil
 }
 
@@ -81,7 +81,7 @@ func bytesOf(a *api.Amount, memory uint64, largestShare float64) (uint64, error)
 func (c *Control) Suspend(ctx context.Context, by string) {
 	c.n.awaitCatchUp(ctx)
 	c.suspendOnce.Do(func() {
-		c.n.audit.Keep(audit.Event{Event: "node_stopped", By: by, Principal: audit.PrincipalOf(ctx)})
+		c.n.audit.Keep(audit.CallerOf(ctx).Did(audit.Event{Event: "node_stopped", By: by}))
 		close(c.suspending)
 	})
 }

@@ -33,9 +33,10 @@ func TestTheFilesOfADataDirectoryKeepTheirFormats(t *testing.T) {
 func TestRequestsBetweenNodesKeepTheirBytes(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		var now strings.Builder
+		optional := strings.NewReplacer(`"damaged":true,"stalled":true,`, "", `"principal":"text","peer":"text"`, `"principal":"text"`)
 		for _, request := range serving(t, settings(t, 1)).groups.Peers().Examples(func(q any) { golden.Fields(q) }) {
 			// An older node ignores these optional fields, so the request is pinned both without and with them.
-			if older := strings.ReplaceAll(string(request), `"damaged":true,"stalled":true,`, ""); len(older) < len(request) {
+			if older := optional.Replace(string(request)); len(older) < len(request) {
 				fmt.Fprintf(&now, "%+q\n", older)
 			}
 			fmt.Fprintf(&now, "%+q\n", request)

@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/ldap"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/signin"
 	"github.com/understudy-mq/understudy/cmd/internal/access/login"
+	"github.com/understudy-mq/understudy/cmd/internal/access/trail"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/weblogin"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
@@ -30,6 +31,15 @@ func (n *Node) openAudit() (err error) {
 		n.audit.Keep(audit.Event{Event: "cluster_left", Text: "to join: " + cmp.Or(n.joinAt, "as configured")})
 	}
 	return err
+}
+
+// openTrail makes the changes in the audit log travel with the data.
+func (n *Node) openTrail() error {
+	n.trail = trail.New(trail.Options{
+		Groups: n.groups, Log: n.audit, CallPrimary: n.site.CallPrimary,
+		Origin: func() (node, site string) { return n.Name(), n.o.Live.Now().SiteName },
+	})
+	return nil
 }
 
 // checkLDAP returns an error if the files of the LDAP settings cannot be used.

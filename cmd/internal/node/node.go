@@ -20,6 +20,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/ldap"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/signin"
 	"github.com/understudy-mq/understudy/cmd/internal/access/login"
+	"github.com/understudy-mq/understudy/cmd/internal/access/trail"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/migrations"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/reconfigure"
@@ -186,6 +187,7 @@ type Node struct {
 	adminHandler   swappableHandler
 	metricsHandler swappableHandler
 	audit          *audit.Log
+	trail          *trail.Trail
 	logins         *login.Service
 	webLogins      *weblogin.Service
 	identities     *identity.Service

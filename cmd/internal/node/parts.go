@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/host/encryption"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/alarms"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/budget"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/tracing"
 	"github.com/understudy-mq/understudy/cmd/internal/site/lastbackup"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
@@ -105,6 +106,7 @@ func (n *Node) openBroker() error {
 		Limits:  n.cfg.Alarms(),
 		Resized: n.o.MemoryLimitReloaded,
 	})
+	n.budgets = budget.New(budget.Options{Groups: n.groups, Flow: n.broker.Flow(), Room: n.alarms.Room, Home: n.VhostHome})
 	n.encryption = encryption.New(encryption.Options{
 		Node:   n.Name(),
 		Dir:    n.dir,

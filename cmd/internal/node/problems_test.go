@@ -61,6 +61,12 @@ var provocations = map[string]func(t *testing.T) *Node{
 			`{"properties":{},"routing_key":"q","payload":"lost","payload_encoding":"string"}`)
 		return n
 	},
+	api.ProblemVhostFull: func(t *testing.T) *Node {
+		n := serving(t, settings(t, 1))
+		send(t, dial(t, n), "q", "more than the limit")
+		administer(t, n, "PUT", "/api/vhost-limits/%2F/max-bytes", `{"value":10}`)
+		return n
+	},
 	api.ProblemQueuePaused: func(t *testing.T) *Node {
 		c := settings(t, 1)
 		n := serving(t, c)

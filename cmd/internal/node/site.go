@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"sync/atomic"
 
+	"github.com/understudy-mq/understudy/link/source"
+
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
@@ -19,7 +21,10 @@ import (
 func (n *Node) Site() *standby.Site { return n.site }
 
 func (n *Node) startSite() error {
-	return n.site.Start(n.runner, n.rejoin.AddRoutes)
+	return n.site.Start(n.runner, func(s *source.Server) {
+		n.rejoin.AddRoutes(s)
+		n.trail.AddRoutes(s)
+	})
 }
 
 // ServeLink implements standby.Node.

@@ -142,6 +142,7 @@ func (n *Node) startSteps(ctx context.Context) []step {
 		n.openScrub,
 		n.openBroker,
 		n.openSite,
+		n.openTrail,
 		n.openLogins,
 		n.openClients,
 		n.openBridges,

@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/vhosts"
 	"github.com/understudy-mq/understudy/cmd/internal/host/encryption"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/alarms"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/budget"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/capacity"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/nodespeed"
 	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
@@ -27,6 +28,7 @@ import (
 // tasks are the parts of a node that own some state and work in the background.
 type tasks struct {
 	alarms     *alarms.Service
+	budgets    *budget.Service
 	announcer  *announce.Service
 	backedUp   *lastbackup.Time
 	backups    *autobackup.Service
@@ -85,6 +87,8 @@ func (n *Node) startTasks() error {
 		task.Once("encryption of files", panics.Task, n.encryption.Run),
 	})...)
 	n.runner.Start(n.scrub.Tasks()...)
+	n.runner.Start(n.budgets.Tasks()...)
+	n.runner.Start(n.trail.Tasks()...)
 	if n.discovery != nil {
 		n.runner.Start(task.Once("discovery", panics.Task, n.discovery.Watch), task.Once("settling in the cluster", panics.Task, n.settle))
 	} else if n.founds() {

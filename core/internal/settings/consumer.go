@@ -2,6 +2,7 @@ package settings
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/understudy-mq/understudy/core/message"
 )
@@ -58,6 +59,31 @@ func TimeoutActionOf(arguments message.Table) TimeoutAction {
 func CheckTimeoutAction(value any, _ message.Table) string {
 	if name, _ := value.(string); timeoutActions[name] == ActionUnset {
 		return "it must be the string close or release"
+	}
+	return ""
+}
+
+// CheckStreamArgument returns what is wrong with an argument of a stream's consumer, or "".
+func CheckStreamArgument(key string, value any) string {
+	switch key {
+	case "x-stream-offset": // the state machine checks its value against the stream
+	case "x-stream-filter":
+		values, isList := value.([]any)
+		if !isList {
+			values = []any{value}
+		}
+		if slices.ContainsFunc(values, func(v any) bool {
+			_, ok := v.(string)
+			return !ok
+		}) {
+			return "it must be a string or an array of strings"
+		}
+	case "x-stream-match-unfiltered":
+		if _, ok := value.(bool); !ok {
+			return "it must be a boolean"
+		}
+	default:
+		return "the supported arguments are x-stream-offset, x-stream-filter and x-stream-match-unfiltered"
 	}
 	return ""
 }

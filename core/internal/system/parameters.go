@@ -21,6 +21,8 @@ const (
 	// ParameterSites is the hidden global parameter that lists a deployment's sites. Its value begins with a revision of
 	// a fixed width, and a space.
 	ParameterSites = "\x00sites"
+	// ParameterAudit begins the names of the hidden global parameters that are the audit log's records.
+	ParameterAudit = "\x00audit/"
 )
 
 type parameter struct{ Vhost, Name, Value string }
@@ -49,12 +51,29 @@ func (t *Tables) Parameter(vhost, name string) string {
 // ParameterInfo is a parameter.
 type ParameterInfo struct{ Name, Value string }
 
-// Parameters lists the cluster-wide parameters by name.
+// Parameters lists the cluster-wide parameters by name, without the audit log.
 func (t *Tables) Parameters() (list []ParameterInfo) {
-	for _, p := range t.parameters {
+	from, to := t.auditRange()
+	for _, p := range slices.Concat(t.parameters[:from], t.parameters[to:]) {
 		if p.Vhost == "" {
 			list = append(list, ParameterInfo{p.Name, p.Value})
 		}
+	}
+	return list
+}
+
+func (t *Tables) auditRange() (from, to int) {
+	from, _ = search(t.parameters, "", ParameterAudit, "")
+	to, _ = search(t.parameters, "", ParameterAudit+"\xff", "")
+	return from, to
+}
+
+// AuditRecords lists up to limit records of the audit log whose names are below one, the highest first.
+func (t *Tables) AuditRecords(below string, limit int) (list []ParameterInfo) {
+	from, to := t.auditRange()
+	at, _ := search(t.parameters, "", below, "")
+	for at = min(at, to); at > from && len(list) < limit; at-- {
+		list = append(list, ParameterInfo{t.parameters[at-1].Name, t.parameters[at-1].Value})
 	}
 	return list
 }
@@ -78,8 +97,10 @@ func (e *Editor) SetParameter(vhost, name, value string) {
 	p := &parameter{vhost, name, value}
 	at, there := search(e.parameters, vhost, name, "")
 	switch {
+	case value == "" && there:
+		e.Deleted(e.parameters[at])
+		e.parameters = slices.Delete(e.parameters, at, at+1)
 	case value == "":
-		e.parameters = withdraw(e, e.parameters, func(q *parameter) bool { return q.names() == p.names() })
 	case there:
 		e.parameters[at].Value = value
 		e.Changed(e.parameters[at])

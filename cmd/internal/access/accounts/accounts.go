@@ -207,7 +207,7 @@ func (s *Service) Propose(ctx context.Context, command func(request uint64) entr
 
 // record writes the line of a change under the principal of its request.
 func (s *Service) record(ctx context.Context, e audit.Event) {
-	e.Principal = audit.PrincipalOf(ctx)
+	e = audit.CallerOf(ctx).Did(e)
 	s.o.Audit(e)
 }
 

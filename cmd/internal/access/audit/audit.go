@@ -37,7 +37,7 @@ type Event struct {
 	Vhost string    `json:"vhost,omitempty"`
 	Text  string    `json:"text,omitempty"`
 	// Principal identifies the party that acted: the user in the field By or, if that is empty, in
-	// User. Take it from PrincipalOf or auth.Identity.Principal. Lines of earlier releases have none.
+	// User. Take it from Caller.Did or auth.Identity.Principal. Lines of earlier releases have none.
 	Principal string `json:"principal,omitempty"`
 	// UserPrincipal is the principal of the user whom a change affects (the field User). It is set for
 	// changes that can affect an OAuth 2 or LDAP user.
@@ -92,10 +92,11 @@ type Log struct {
 	hurry task.Signal   // signals that a caller waits for the pending lines
 	done  chan struct{} // closed when run has ended
 
-	mu      sync.Mutex
-	next    *batch
-	closed  bool
-	denials denials
+	mu       sync.Mutex
+	next     *batch
+	closed   bool
+	denials  denials
+	follower func(Event) // gets each change; may be nil
 
 	// Only the goroutine that writes the file (Log.run) uses these fields.
 	file vfs.File
@@ -209,6 +210,13 @@ func (l *Log) Keep(e Event) {
 	<-over
 }
 
+// Follow makes the log pass each further change to follower, which must not block or call the log.
+func (l *Log) Follow(follower func(Event)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.follower = follower
+}
+
 // add puts a line into the next batch. It returns a channel that is closed once that batch is
 // written or lost. An awaited line needs no room, because each has a caller that waits.
 func (l *Log) add(e Event, awaited bool) (over <-chan struct{}) {
@@ -232,6 +240,9 @@ func (l *Log) add(e Event, awaited bool) (over <-chan struct{}) {
 	line = []byte(safetext.Escape(string(line)))
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.follower != nil && e.IsChange() && json.Unmarshal(line, &e) == nil { // as Last will return it
+		l.follower(e)
+	}
 	b := l.next
 	if err != nil || (!awaited && !b.admit(&e, len(line)+1)) {
 		b.lost++

@@ -1,6 +1,9 @@
 package audit
 
-import "context"
+import (
+	"cmp"
+	"context"
+)
 
 // SystemPrefix starts the principals that are not users. No login backend has that name.
 const SystemPrefix = "system:"
@@ -15,19 +18,35 @@ const (
 	Unknown = SystemPrefix + "unknown"
 )
 
-type principalKey struct{}
-
-// NewContext returns a context for the requests of a principal.
-func NewContext(ctx context.Context, principal string) context.Context {
-	return context.WithValue(ctx, principalKey{}, principal)
+// Caller is the party that has made a request. Nodes exchange it.
+type Caller struct {
+	Principal string `json:"principal"`
+	Peer      string `json:"peer,omitempty"` // its address
 }
 
-// PrincipalOf returns the principal of a request. Work that no request has caused is the Node's.
-func PrincipalOf(ctx context.Context) string {
-	if principal, ok := ctx.Value(principalKey{}).(string); ok {
-		return principal
+type callerKey struct{}
+
+// NewContext returns a context for the requests of a caller.
+func NewContext(ctx context.Context, c Caller) context.Context {
+	return context.WithValue(ctx, callerKey{}, c)
+}
+
+// CallerOf returns the caller of a request. Work that no request has caused is the Node's.
+func CallerOf(ctx context.Context) Caller {
+	if c, ok := ctx.Value(callerKey{}).(Caller); ok {
+		return c
 	}
-	return Node
+	return Caller{Principal: Node}
+}
+
+// PrincipalOf returns the principal of a request's caller.
+func PrincipalOf(ctx context.Context) string { return CallerOf(ctx).Principal }
+
+// Did returns an event as one that the caller has caused.
+func (c Caller) Did(e Event) Event {
+	e.Principal = c.Principal
+	e.Peer = cmp.Or(e.Peer, c.Peer)
+	return e
 }
 
 // principal returns the principal of a line. It is never derived from a name, because users of

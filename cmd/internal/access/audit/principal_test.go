@@ -41,6 +41,12 @@ func TestEveryLineHasAPrincipalThatNoNameDecides(t *testing.T) {
 func TestEveryWriterThatNamesAUserGivesAPrincipal(t *testing.T) {
 	files, found := token.NewFileSet(), 0
 	inspect := func(n ast.Node) bool {
+		if call, ok := n.(*ast.CallExpr); ok {
+			if method, ok := call.Fun.(*ast.SelectorExpr); ok && method.Sel.Name == "Did" { // it adds the principal
+				found++
+				return false
+			}
+		}
 		if keys := eventKeys(n); keys["By"] || keys["User"] {
 			found++
 			if !keys["Principal"] {

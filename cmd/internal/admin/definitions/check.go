@@ -64,7 +64,7 @@ type Within struct {
 	Vhost      string
 	Policies   []*entry.PolicySet
 	Objects    []entry.Addressed // declarations and bindings, on channel Channel
-	Limits     map[string]int64  // max-queues, max-connections
+	Limits     map[string]int64  // see api.VhostLimitNames
 	Parameters []api.Parameter   // shovel and federation parameters
 	queueType  string            // the default after the import
 	fragmented bool
@@ -334,7 +334,7 @@ func (c *check) limits(p api.Parameter) {
 	}
 	w := c.within("parameters", "limits", p.Vhost)
 	for limit, value := range values {
-		if limit != "max-queues" && limit != "max-connections" {
+		if !slices.Contains(api.VhostLimitNames, limit) {
 			c.fault("parameters: limits of vhost '%s': unknown limit '%s'", p.Vhost, limit)
 		} else if w != nil {
 			w.Limits[limit] = value

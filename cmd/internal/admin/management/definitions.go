@@ -209,7 +209,7 @@ func (c *Cluster) definedVhost(name string) (v definitions.Vhost, ok bool) {
 	return definitions.Vhost{
 		Exchanges: c.exchanges(p, name),
 		Queues:    all(c, p, name, listQueues),
-		Limits:    *limits,
+		Limits:    *countsCommand(name, limits),
 		QueueType: home.QueueType,
 		Fragments: home.Fragments.Len(),
 	}, true

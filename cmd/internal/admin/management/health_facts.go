@@ -63,6 +63,7 @@ func (h *Health) facts() *health.Facts {
 	f.Site = h.o.Settings.Now().SiteName
 	f.HistoryWindow = h.o.Settings.Now().HistoryWindow()
 	f.Capacity = h.o.Capacity()
+	f.Budgets = h.o.Budgets()
 	f.History = h.historyReach()
 	if full, why := h.o.Groups.Node().ReadOnly(); full {
 		f.ReadOnly = why

@@ -9,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/accounts"
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
+	"github.com/understudy-mq/understudy/cmd/internal/access/trail"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/reconfigure"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
@@ -86,6 +87,7 @@ type Options struct {
 	Limits     *limits.Tally // the reached limits that Logger has recorded; may be nil
 	Process    func() telemetry.Process
 	Audit      *audit.Log
+	Trail      *trail.Trail
 	Events     *events.Hub
 	Tasks      *task.Runner
 	Accounts   *accounts.Service
@@ -101,6 +103,7 @@ type Options struct {
 	Identities *identity.Service
 	Disk       *nodespeed.Monitor
 	Capacity   func() *api.Capacity
+	Budgets    func() []api.Problem
 
 	Node    Node
 	Alarms  Alarms

@@ -33,7 +33,7 @@ func (c *Cluster) enter(ctx context.Context, user, vhost string) (*auth.Access, 
 	switch {
 	case !enters:
 		return nil, api.Forbidden{Err: fmt.Errorf("access to vhost '%s' refused for user '%s'", vhost, user)}
-	case limits.Connections == 0 || access.Limits().Connections == 0 || access.Limits().Channels == 0:
+	case storedLimit(limits, api.LimitConnections) == 0 || access.Limits().Connections == 0 || access.Limits().Channels == 0:
 		return nil, api.Forbidden{
 			Err: fmt.Errorf("access to vhost '%s' refused for user '%s': the limit of connections or channels is 0", vhost, user),
 		}

@@ -127,7 +127,7 @@ func (p *Placement) change(ctx context.Context, by, event, text string, do func(
 	err := do(ctx)
 	switch {
 	case err == nil:
-		p.audit.Keep(audit.Event{Event: event, By: by, Principal: audit.PrincipalOf(ctx), Text: text})
+		p.audit.Keep(audit.CallerOf(ctx).Did(audit.Event{Event: event, By: by, Text: text}))
 		return nil
 	case errors.As(err, new(api.Unavailable)):
 		return err

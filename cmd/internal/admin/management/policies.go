@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/accounts"
@@ -138,69 +137,4 @@ func (c *Cluster) policy(operator bool, vhost, name string) (core.PolicyInfo, bo
 		return core.PolicyInfo{}, false
 	}
 	return list[i], true
-}
-
-// The limits of a vhost, by RabbitMQ's names.
-const (
-	limitQueues      = "max-queues"
-	limitConnections = "max-connections"
-)
-
-// VhostLimits lists the limits of vhosts that have any.
-func (c *Cluster) VhostLimits(vhost string) []api.VhostLimits {
-	limited := func(p *pace, vhost string) (list []core.VhostInfo) {
-		if v := askPaced(c, p, vhost, vhostByName, vhost); v.OK && (v.Value.MaxQueues >= 0 || v.Value.MaxConnections >= 0) {
-			list = append(list, v.Value)
-		}
-		return list
-	}
-	return gather(c, vhost, limited, func(v core.VhostInfo) api.VhostLimits {
-		row := api.VhostLimits{Vhost: v.Name, Value: map[string]int64{}}
-		if v.MaxQueues >= 0 {
-			row.Value[limitQueues] = v.MaxQueues
-		}
-		if v.MaxConnections >= 0 {
-			row.Value[limitConnections] = v.MaxConnections
-		}
-		for name, value := range row.Value {
-			if value == api.Unlimited {
-				row.Value[name] = -1
-			}
-		}
-		return row
-	})
-}
-
-// SetVhostLimit sets one limit of a vhost and keeps the other. One of two concurrent changes
-// through different nodes may be lost; its caller then gets an error.
-func (c *Cluster) SetVhostLimit(ctx context.Context, by, vhost, limit string, value int64) error {
-	cmd, there := c.limitsOf(vhost)
-	value = max(value, -1)
-	switch {
-	case !there:
-		return noVhost(vhost)
-	case limit == limitQueues:
-		cmd.MaxQueues = value
-	case limit == limitConnections:
-		cmd.Connections = value
-	default:
-		return fmt.Errorf("unknown limit '%s': use %s or %s", limit, limitQueues, limitConnections)
-	}
-	if value == api.Unlimited {
-		value = -1
-	}
-	what := audit.Event{Event: "vhost_limit", By: by, Vhost: vhost, Text: fmt.Sprintf("%s: %d", limit, value)}
-	return c.recorded(ctx, what, cmd, func(c *Cluster) bool {
-		now, ok := c.limitsOf(vhost)
-		return ok && *now == *cmd
-	})
-}
-
-// limitsOf returns a vhost's current limits, as the command that would set them.
-func (c *Cluster) limitsOf(vhost string) (cmd *entry.VhostLimit, ok bool) {
-	if _, ok := c.o.Node.VhostHome(vhost); !ok {
-		return nil, false
-	}
-	v := ask(c, vhost, vhostByName, vhost)
-	return &entry.VhostLimit{Vhost: vhost, MaxQueues: v.Value.MaxQueues, Connections: v.Value.MaxConnections}, v.OK
 }

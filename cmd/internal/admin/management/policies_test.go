@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -56,10 +57,12 @@ func TestTheAuditLogNamesTheAuthorsOfPoliciesAndLimits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	record = regexp.MustCompile(`"peer":"127.0.0.1:\d+"`).ReplaceAll(record, []byte("PEER"))
 	for _, want := range []string{
-		`"event":"policy_set","by":"guest","vhost":"/","text":"p"`, `"event":"operator_policy_set","by":"guest","vhost":"/","text":"o"`,
-		`"event":"policy_deleted","by":"guest","vhost":"/","text":"p"`,
-		`"event":"vhost_limit","by":"guest","vhost":"/","text":"max-queues: 9"`,
+		`"event":"policy_set","by":"guest",PEER,"vhost":"/","text":"p"`,
+		`"event":"operator_policy_set","by":"guest",PEER,"vhost":"/","text":"o"`,
+		`"event":"policy_deleted","by":"guest",PEER,"vhost":"/","text":"p"`,
+		`"event":"vhost_limit","by":"guest",PEER,"vhost":"/","text":"max-queues: 9"`,
 	} {
 		if !strings.Contains(string(record), want) {
 			t.Errorf("no %s in the record:\n%s", want, record)

@@ -171,14 +171,10 @@ func (p *preview) within(w *definitions.Within) {
 			p.note(kind, w.Vhost, name, false, true)
 		}
 	}
-	if limits, ok := p.limitsOf(w.Vhost); ok || len(w.Limits) > 0 {
-		had := map[string]int64{"max-queues": -1, "max-connections": -1}
-		if ok {
-			had["max-queues"], had["max-connections"] = limits.MaxQueues, limits.Connections
-		}
-		for limit, value := range w.Limits {
-			p.note("limit", w.Vhost, limit, had[limit] >= 0 || value < 0, had[limit] == max(value, -1))
-		}
+	limits, _ := p.limitsOf(w.Vhost)
+	for limit, value := range w.Limits {
+		had := storedLimit(limits, limit)
+		p.note("limit", w.Vhost, limit, had >= 0 || value < 0, had == max(value, -1))
 	}
 }
 

@@ -27,7 +27,7 @@ type requestReads struct {
 // Its changes are audited under the principal of ctx.
 func (c *Cluster) For(ctx context.Context) *Cluster {
 	scoped := *c
-	scoped.audit.principal = audit.PrincipalOf(ctx)
+	scoped.audit.caller = audit.CallerOf(ctx)
 	scoped.request = &requestReads{ctx: ctx, down: map[uint64]error{}, vhosts: map[string]bool{}}
 	return &scoped
 }

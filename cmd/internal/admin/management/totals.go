@@ -29,8 +29,10 @@ type totals struct {
 	Queues, Exchanges, Consumers int
 	Retained                     int
 	RetainedBytes                int64
-	Depths, Passed, Churn        []rates.Trend // the trends of rates.TotalCounts, rates.VhostCounts and rates.ChurnCounts
-	Waiting                      string        // see api.Vhost.Waiting
+	StoredBytes                  uint64
+	Limits                       map[string]int64 // only with totalsRequest.Each
+	Depths, Passed, Churn        []rates.Trend    // the trends of rates.TotalCounts, rates.VhostCounts and rates.ChurnCounts
+	Waiting                      string           // see api.Vhost.Waiting
 }
 
 var errStalled = errors.New("the replica is stalled")
@@ -39,12 +41,13 @@ func (c *Cluster) readVhostTotals(r *groups.Replica, x totalsRequest) (rows []to
 	type counted struct {
 		core.VhostInfo
 		counters core.Counters
+		limits   map[string]int64
 	}
 	var list []counted
 	if !c.groups.TryView(r.ID, func(m *core.View) {
 		for _, v := range m.Vhosts() {
 			if x.IDs[v.ID] {
-				list = append(list, counted{v, countersOf(m, v.Name)})
+				list = append(list, counted{v, countersOf(m, v.Name), limitsIn(m, v.Name)})
 			}
 		}
 	}) {
@@ -69,6 +72,10 @@ func (c *Cluster) readVhostTotals(r *groups.Replica, x totalsRequest) (rows []to
 			row.Consumers += v.Consumers
 			row.Retained += v.Retained
 			row.RetainedBytes += v.RetainedBytes
+			row.StoredBytes += v.StoredBytes
+			if x.Each && v.Fragment == 0 {
+				row.Limits = shownLimits(v.limits)
+			}
 			whose = append(whose, rates.Vhost(r.ID, v.Name))
 			ready += v.Ready
 			unacknowledged += v.Unacknowledged
@@ -142,6 +149,10 @@ func (t *totals) add(x *totals) {
 	t.Consumers += x.Consumers
 	t.Retained += x.Retained
 	t.RetainedBytes += x.RetainedBytes
+	t.StoredBytes += x.StoredBytes
+	if len(x.Limits) > 0 {
+		t.Limits = x.Limits
+	}
 	t.Depths = rates.AddTrends(t.Depths, x.Depths)
 	t.Passed = rates.AddTrends(t.Passed, x.Passed)
 	t.Churn = rates.AddTrends(t.Churn, x.Churn)

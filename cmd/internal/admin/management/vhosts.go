@@ -84,6 +84,8 @@ func (c *Cluster) vhostRow(v core.RegisteredVhost, held totals, serves bool) api
 		Groups:                        v.Fragments.Groups(),
 		RetainedMessages:              held.Retained,
 		RetainedBytes:                 held.RetainedBytes,
+		StoredBytes:                   held.StoredBytes,
+		Limits:                        held.Limits,
 		Waiting:                       held.Waiting,
 		Restoring:                     restoring,
 		Move:                          relocate.Describe(v),

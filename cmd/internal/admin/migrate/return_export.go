@@ -136,7 +136,12 @@ func (r *returning) parameter(p *api.Parameter) bool {
 		p.Value, _ = json.Marshal(policy)
 		return exported
 	case p.Component == api.ComponentLimits:
-		return true
+		limits := api.WithoutBudget(p.Value)
+		if !bytes.Equal(limits, p.Value) {
+			r.differ("limits", name, "RabbitMQ has none of "+strings.Join(api.BudgetLimits, ", ")+", so they are left out")
+		}
+		p.Value = limits
+		return limits != nil
 	case p.Component == bridge.ComponentShovel && !r.there.hasPlugin("rabbitmq_shovel"):
 		r.block(p.Component, name, "enable RabbitMQ's plugin rabbitmq_shovel_management")
 	case strings.HasPrefix(p.Component, bridge.ComponentUpstream) && !r.there.hasPlugin(pluginFederation):

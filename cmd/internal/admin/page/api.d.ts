@@ -370,6 +370,7 @@ declare namespace api {
   interface AuditLine {
     time: string;
     node: string;
+    site?: string;
     event: string;
     user?: string;
     by?: string;
@@ -1761,6 +1762,8 @@ declare namespace api {
     message_stats: Record<string, any>;
     retained_messages: number;
     retained_bytes: number;
+    stored_bytes: number;
+    limits?: Record<string, number>;
     waiting?: string;
     restoring?: boolean;
     move?: VhostMove;
@@ -1786,6 +1789,7 @@ declare namespace api {
     since: number;
     node?: string;
     about?: string;
+    vhost?: string;
     nodes?: string[];
     what: string;
     why: string;

@@ -23,15 +23,15 @@ var (
 )
 
 type reloadRequest struct {
-	DryRun    bool   `json:"dry_run"`
-	By        string `json:"by"`
-	Principal string `json:"principal"`
+	DryRun bool   `json:"dry_run"`
+	By     string `json:"by"`
+	audit.Caller
 }
 
 type levelRequest struct {
-	Change    api.LogLevelChange `json:"change"`
-	By        string             `json:"by"`
-	Principal string             `json:"principal"`
+	Change api.LogLevelChange `json:"change"`
+	By     string             `json:"by"`
+	audit.Caller
 }
 
 // outcome is a node's response to a change.
@@ -80,7 +80,7 @@ func (s *Service) Reload(ctx context.Context, r api.Reload, by string) ([]api.Re
 	if err != nil {
 		return nil, err
 	}
-	q := reloadRequest{DryRun: true, By: by, Principal: audit.PrincipalOf(ctx)}
+	q := reloadRequest{DryRun: true, By: by, Caller: audit.CallerOf(ctx)}
 	results, err := callAll(ctx, s, reloadMethod, ids, q)
 	if err != nil {
 		return nil, fmt.Errorf("%w\nnothing has changed", err)
@@ -101,7 +101,7 @@ func (s *Service) SetLogLevel(ctx context.Context, c api.LogLevelChange, by stri
 	}
 	c.NodeChoice = api.NodeChoice{}
 	c.Components = slices.Compact(slices.Sorted(slices.Values(c.Components)))
-	return partly(callAll(ctx, s, levelMethod, ids, levelRequest{c, by, audit.PrincipalOf(ctx)}))
+	return partly(callAll(ctx, s, levelMethod, ids, levelRequest{c, by, audit.CallerOf(ctx)}))
 }
 
 // callAll returns the results of the nodes that succeed, and the errors of the others.

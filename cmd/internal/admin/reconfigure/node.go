@@ -88,7 +88,9 @@ func (s *Service) overrides() map[string]string {
 }
 
 // ReloadOnSignal reloads this node's settings, and logs the result.
-func (s *Service) ReloadOnSignal() { s.reload(reloadRequest{By: "SIGHUP", Principal: audit.Node}) }
+func (s *Service) ReloadOnSignal() {
+	s.reload(reloadRequest{By: "SIGHUP", Caller: audit.Caller{Principal: audit.Node}})
+}
 
 func (s *Service) reload(q reloadRequest) outcome {
 	result, err := s.reloadFiles(q.DryRun)
@@ -149,7 +151,7 @@ func (s *Service) record(q reloadRequest, result api.Reloaded) {
 		s.o.Logger.Warn("a setting may not have the intended effect", "detail", note)
 	}
 	s.o.Logger.Info("the settings are reloaded", "by", q.By, "changed", len(result.Changed), "need_restart", len(result.Restart))
-	s.o.Audit(audit.Event{Event: "settings_reloaded", By: q.By, Principal: q.Principal, Text: strings.Join(changes, ", ")})
+	s.o.Audit(q.Did(audit.Event{Event: "settings_reloaded", By: q.By, Text: strings.Join(changes, ", ")}))
 }
 
 var errForeignLog = errors.New("the node runs inside another program, which controls its log")
@@ -164,7 +166,7 @@ func (s *Service) setLevel(q levelRequest) outcome {
 	}
 	components := cmp.Or(strings.Join(c.Components, ","), "all")
 	s.o.Logger.Info("the log level has changed", "by", q.By, "components", components, "level_set", c.Level, "seconds", c.Seconds)
-	s.o.Audit(audit.Event{Event: "log_level_set", By: q.By, Principal: q.Principal, Text: components + ": " + c.Level})
+	s.o.Audit(q.Did(audit.Event{Event: "log_level_set", By: q.By, Text: components + ": " + c.Level}))
 	return outcome{}
 }
 

@@ -105,7 +105,7 @@ func (s *Service) Report(ctx context.Context, node uint64, paired bool, profileS
 	if err != nil {
 		return r, api.Unavailable{Err: err}
 	}
-	s.o.Audit(audit.Event{Event: "support_report", By: by, Principal: audit.PrincipalOf(ctx), Text: subject})
+	s.o.Audit(audit.CallerOf(ctx).Did(audit.Event{Event: "support_report", By: by, Text: subject}))
 	return r, nil
 }
 

@@ -51,6 +51,7 @@ func (a Alarms) Reason() string {
 // values are 0.
 type Reading struct {
 	MemoryUsed, MemoryTotal uint64 // the process's use, and the memory available to it
+	MemoryGarbage           uint64 // the part of MemoryUsed that the runtime frees before it raises the alarm
 	DiskFree, DiskTotal     uint64 // the data directory's file system
 	DiskFull                bool   // the disk is too full, whatever the limits are
 }

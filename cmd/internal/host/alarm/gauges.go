@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/cmd/internal/host/process"
 )
 
 // System returns Gauges that measure this process's memory and the file system of a directory.
@@ -17,6 +19,7 @@ func System(folder string) Gauges {
 	total := refreshed(systemMemory)
 	return func() Reading {
 		r := Reading{MemoryUsed: memoryUsed("/proc/self/statm"), MemoryTotal: total()}
+		r.MemoryGarbage = r.MemoryUsed - min(process.NeededMemory(), r.MemoryUsed)
 		if disk, err := vfs.Default.GetDiskUsage(folder); err == nil {
 			r.DiskFree = disk.AvailBytes
 			r.DiskTotal = disk.TotalBytes

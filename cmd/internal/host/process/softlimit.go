@@ -52,7 +52,7 @@ func changeSoftLimit(change func()) {
 	if alarm != 0 {
 		alarm = max(alarm, softLimit.raised)
 	}
-	if limit := softLimitFor(alarm, neededMemory()); limit != softLimit.set {
+	if limit := softLimitFor(alarm, NeededMemory()); limit != softLimit.set {
 		softLimit.set = limit
 		debug.SetMemoryLimit(limit)
 	}
@@ -65,8 +65,8 @@ func softLimitFor(alarm, needed uint64) int64 {
 	return int64(max(alarm, needed+alarm/garbageShare))
 }
 
-// neededMemory returns the runtime's memory that no collection can free.
-func neededMemory() uint64 {
+// NeededMemory returns the runtime's memory that no collection can free.
+func NeededMemory() uint64 {
 	s := []metrics.Sample{
 		{Name: "/memory/classes/total:bytes"},
 		{Name: "/gc/heap/live:bytes"},

@@ -5,6 +5,19 @@ import (
 	"fmt"
 )
 
+// Room returns the bytes that are left before this node's alarms, or -1 for a resource without one.
+func (s *Service) Room() (disk, memory, memoryLimit int64) {
+	r, limits := s.gauges(), s.limits()
+	disk, memory, memoryLimit = -1, -1, int64(limits.MemoryBytes(r))
+	if r.DiskTotal > 0 {
+		disk = max(int64(r.DiskFree)-int64(limits.DiskBytes(r)), 0)
+	}
+	if memoryLimit > 0 {
+		memory = max(memoryLimit-int64(r.MemoryUsed-r.MemoryGarbage), 0)
+	}
+	return disk, memory, memoryLimit
+}
+
 // RoomForDrill returns an error if the memory could not hold a second copy of the node's state.
 func (s *Service) RoomForDrill() error {
 	if r := s.gauges(); r.MemoryTotal > 0 && r.MemoryUsed > r.MemoryTotal/5*2 {

@@ -42,7 +42,7 @@ var rules = []func(*Facts) []api.Problem{
 	unencryptedCopies, unusableKeys, unhonouredKeys, loneNode, redeliveryLoops, sessionConflicts, ignoredArguments, shortTTLs,
 	splitBrain, fencedCluster, relayedAlert, primarySide, standbySide, automaticFailover, otherSite, blockedRejoin, lostTailFiles,
 	standbyAhead, pausedQueues, weakPasswords, weakPeerSecret, twoVoters, strandedSidecars, endedBackups, unfitStandbys,
-	func(f *Facts) []api.Problem { return f.Unapplied },
+	func(f *Facts) []api.Problem { return slices.Concat(f.Unapplied, f.Budgets) },
 }
 
 // Assess returns the verdict on a cluster as one of its nodes knows it.

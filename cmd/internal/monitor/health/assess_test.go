@@ -376,6 +376,9 @@ var states = append(placementStates, []state{
 		f.Unhonoured = []Unhonoured{{Key: "log.syslog", Text: "log.syslog is not supported"}}
 	}}},
 	{"rabbitmq-config", "Apply the remedies. Then", changes{func(f *Facts) { f.Unhonoured = []Unhonoured{{Text: "it is ignored"}} }}},
+	{"vhost-full", "it is full", changes{func(f *Facts) {
+		f.Budgets = []api.Problem{{ID: api.ProblemVhostFull, Severity: api.Warning, What: "Shop", Why: "it is full", Remedy: "Consume."}}
+	}}},
 	{"second-cluster!", "node at b:1 has", changes{func(f *Facts) { f.Claimant, f.Incomplete = "b:1", "it is called" }}},
 	{"node-alone!", "because it has no peers", changes{func(f *Facts) { f.Incomplete = "it has no peers" }}},
 	{"lost-tail-file", "/data/lost-tail-x.jsonl", changes{func(f *Facts) { f.LostTails = []string{"/data/lost-tail-x.jsonl"} }}},

@@ -59,6 +59,7 @@ type Facts struct {
 	BackupAgeMax time.Duration     // 0 for no limit
 	AutoBackup   api.BackupStatus  // zero if automatic backups are off
 	Unapplied    []api.Problem     // the declared settings that are not in force
+	Budgets      []api.Problem     // the vhosts that are near their limits
 	Work         map[uint64]core.Work
 	Loops        []core.Loop
 	Paused       []core.PausedQueue

@@ -57,6 +57,7 @@ var kinds = map[string]kind{
 		explains:       []string{api.ProblemNotReady, api.ProblemStandbyLagging, api.ProblemReplicaIncomplete},
 		explainsOnNode: []string{api.ProblemNodeSilent},
 	},
+	api.ProblemVhostFull:     {},
 	api.ProblemSecondCluster: {explainsOnNode: []string{api.ProblemAlone}},
 	api.ProblemNodeExcluded: {delay: settle, relayed: true, explainsOnNode: []string{
 		api.ProblemNodeSilent, api.ProblemPartition, api.ProblemNotReady, api.ProblemGroupStopped, api.ProblemStandbyLagging,

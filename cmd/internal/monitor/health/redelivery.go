@@ -19,7 +19,7 @@ func redeliveryLoops(f *Facts) (found []api.Problem) {
 		queue := fmt.Sprintf("queue '%s' in vhost '%s'", l.Queue, l.Vhost)
 		cause, remedy := explainLoop(l)
 		found = append(found, api.Problem{
-			ID: api.ProblemRedelivery, Severity: api.Warning, About: queue,
+			ID: api.ProblemRedelivery, Severity: api.Warning, Vhost: l.Vhost, About: queue,
 			What: "A message of " + queue + " is redelivered without end",
 			Why: fmt.Sprintf("Message number %d was requeued at least %d times, and may block the messages behind it. %s",
 				l.Number, l.Requeues, cause),
@@ -57,7 +57,7 @@ func pausedQueues(f *Facts) (found []api.Problem) {
 	for _, q := range f.Paused {
 		queue := fmt.Sprintf("queue '%s' in vhost '%s'", q.Queue, q.Vhost)
 		found = append(found, api.Problem{
-			ID: api.ProblemQueuePaused, Severity: api.Warning, About: queue, What: "The " + queue + " is paused",
+			ID: api.ProblemQueuePaused, Severity: api.Warning, Vhost: q.Vhost, About: queue, What: "The " + queue + " is paused",
 			Why:    "Its consumers get no messages.",
 			Remedy: "When the repair is done, run: understudy queues resume " + queueArguments(q.Vhost, q.Queue),
 		})
@@ -73,7 +73,7 @@ func strandedLetters(f *Facts) (found []api.Problem) {
 	for _, q := range f.Stranded {
 		queue := fmt.Sprintf("queue '%s' in vhost '%s'", q.Queue, q.Vhost)
 		found = append(found, api.Problem{
-			ID: api.ProblemLettersWait, Severity: api.Warning, About: queue, What: "Dead letters wait in the " + queue,
+			ID: api.ProblemLettersWait, Severity: api.Warning, Vhost: q.Vhost, About: queue, What: "Dead letters wait in the " + queue,
 			Why: fmt.Sprintf("%d cannot pass the exchange '%s': it has no route for them, or the route leads to a full queue or into a cycle.",
 				q.Count, q.Exchange),
 			Remedy: "Repair the route, or run: understudy queues move --to QUEUE " + queueArguments(q.Vhost, q.Queue),

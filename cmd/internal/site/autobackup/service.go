@@ -113,7 +113,7 @@ func (s *Service) refresh() *view {
 func (s *Service) now() time.Time { return s.o.Groups.Now(groups.System).UTC() }
 
 func (s *Service) audit(ctx context.Context, by, event, text string) {
-	s.o.Audit(audit.Event{Event: event, By: by, Principal: audit.PrincipalOf(ctx), Text: text})
+	s.o.Audit(audit.CallerOf(ctx).Did(audit.Event{Event: event, By: by, Text: text}))
 }
 
 // Set checks a plan on every node, and replaces the cluster's plan with it.

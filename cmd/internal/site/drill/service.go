@@ -61,9 +61,9 @@ type Service struct {
 }
 
 type request struct {
-	id, by    string
-	principal string
-	keep      time.Duration
+	id, by string
+	caller audit.Caller
+	keep   time.Duration
 }
 
 // New returns a Service with the results of earlier drills.
@@ -111,7 +111,7 @@ func (s *Service) BeginDrill(ctx context.Context, by string, n api.NewDrill) (ap
 	}
 	s.status = api.Drill{ID: uuid.NewString(), Running: true, Step: "start"}
 	s.copied.Store(0)
-	s.requests <- request{s.status.ID, by, audit.PrincipalOf(ctx), time.Duration(n.KeepSeconds * float64(time.Second))}
+	s.requests <- request{s.status.ID, by, audit.CallerOf(ctx), time.Duration(n.KeepSeconds * float64(time.Second))}
 	return s.status, nil
 }
 
@@ -136,7 +136,7 @@ func (s *Service) serve(ctx context.Context, r request) *request {
 	d := newRun(s, r)
 	defer d.release()
 	func() {
-		defer s.finish(d, r.principal) // also after a panic
+		defer s.finish(d, r.caller) // also after a panic
 		d.run(ctx)
 	}()
 	if d.report.KeptAt == "" {
@@ -158,7 +158,7 @@ func (s *Service) removeCopy() {
 }
 
 // finish saves and publishes the report.
-func (s *Service) finish(d *run, principal string) {
+func (s *Service) finish(d *run, caller audit.Caller) {
 	r := &d.report
 	if r.KeptAt == "" {
 		d.release()
@@ -177,7 +177,7 @@ func (s *Service) finish(d *run, principal string) {
 		s.o.Logger.Warn("cannot save the report of a drill; it is kept until the node stops", "error", err)
 	}
 	summary := fmt.Sprintf("drill %s %s; SHA-256 of the report: %x", r.ID, r.Result, sha256.Sum256(text))
-	s.o.Audit(audit.Event{Event: "drill", By: r.By, Principal: principal, Text: summary})
+	s.o.Audit(caller.Did(audit.Event{Event: "drill", By: r.By, Text: summary}))
 	s.o.Logger.Log(context.Background(), level, "a drill has finished", "result", r.Result, "id", r.ID)
 	s.mu.Lock()
 	defer s.mu.Unlock()

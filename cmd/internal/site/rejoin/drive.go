@@ -130,7 +130,7 @@ func (s *Service) Request(ctx context.Context, by string) error {
 		if !s.save(ctx, &p, revision) && s.Status().State == api.RejoinNone {
 			return api.Unavailable{Err: errors.New("the request was not committed in time: check the cluster's quorum and try again")}
 		}
-		s.o.Audit(audit.Event{Event: "rejoin", By: by, Principal: audit.PrincipalOf(ctx), Text: "requested for cluster " + p.Former})
+		s.o.Audit(audit.CallerOf(ctx).Did(audit.Event{Event: "rejoin", By: by, Text: "requested for cluster " + p.Former}))
 	}
 	return nil
 }

@@ -1,6 +1,8 @@
 package standby
 
 import (
+	"context"
+	"errors"
 	"net/http"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
@@ -11,6 +13,23 @@ import (
 
 // SeedsDir may hold temporary files that an earlier release has left. They are deleted at the start.
 const SeedsDir = "link-seeds"
+
+// CallPrimary sends a request to one node of a standby's primary after the other, until one succeeds.
+func (s *Site) CallPrimary(ctx context.Context, path string, request, response any) error {
+	err := errors.New("no node of the primary answers")
+	if s.follow == nil {
+		return err
+	}
+	for _, n := range s.follow.Sources() {
+		if n.Error != "" || n.Answered.IsZero() { // the address may be another cluster's
+			continue
+		}
+		if err = s.follow.Call(ctx, n.Address, path, request, response); err == nil {
+			break
+		}
+	}
+	return err
+}
 
 // serveLink serves the link port. Unless it is configured, it stays closed until the cluster is
 // paired.

@@ -204,6 +204,7 @@ func TestABacklogOfThreeQuartersOfTheDiskIsBackedUpAndBlocksNobody(t *testing.T)
 		}
 		n.storeBackedUp()
 		b.backups.wantIntact(1)
+		n.mustSubmit(http.MethodDelete, "/api/queues/%2F/work", "") // only a vhost that is alone reaches the alarm
 		b.fill(100)
 		t.Logf("with backups on, the waiting bodies take %d %% of the disk at its alarm", b.percent())
 	})

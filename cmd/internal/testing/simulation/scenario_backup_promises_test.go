@@ -47,6 +47,9 @@ func TestEveryChangeIsBackedUpInTimeWhileTheBackupsNodeChanges(t *testing.T) {
 			if end := []func(){nil, runner.Kill, runner.PowerOff}[round%3]; end != nil {
 				end()
 				c.storeFor(Between(random, 3*time.Second, 7*time.Second))
+				// Nodes that tick at the same instant can split a vote, and the longer election would close the client.
+				const tick = 100 * time.Millisecond
+				time.Sleep(time.Until(time.Now().Truncate(tick).Add(tick + tick/4*time.Duration(runner.Config.NodeID))))
 				runner.Start()
 				w.AwaitReady()
 			}

@@ -45,6 +45,7 @@ var rules = []rule{
 	{"synchronous-pairs", "set up an asynchronous standby", cannotSee("your procedures")},
 	{"restore-procedure", "a restore procedure", cannotSee("your procedures")},
 	{"only-replica", "a placement rule with one replica", cannotSee("how you restart your nodes")},
+	{"vhost-share", "a vhost that holds most", cannotSee("how far your backlogs grow")},
 	{"first-members", "scripts that create a cluster", cannotSee("your scripts")},
 	{"rare-backups", "rarer than daily", cannotSee("your backup schedule")},
 	{"file-encoding", "UTF-32", cannotSee("the nodes' files")},

@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/budget"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 )
@@ -21,6 +22,7 @@ type found struct {
 	salvage    *core.Salvage
 	chosen     vhostCopy
 	bridges    []bridge.Bridge
+	budget     budget.Limits
 	grants     []api.VhostGrant
 }
 
@@ -46,6 +48,7 @@ func find(set *groups.Set, o Options) (*found, error) {
 			m.Salvage(entry.CopyKey{ID: f.registered.ID, Copy: chosen.number}, f.salvage)
 			if i == 0 {
 				f.bridges = bridgesOf(m, o.Vhost)
+				f.budget = budget.LimitsOf(m, o.Vhost)
 			}
 		})
 	}

@@ -89,6 +89,9 @@ func (u *upload) run(ctx context.Context, found *found, plan *Plan) error {
 	if err == nil {
 		err = u.finish(ctx)
 	}
+	if err == nil {
+		err = u.setBudget(ctx, found.budget)
+	}
 	if err == nil && u.present != nil {
 		u.show("replacing the vhost")
 		replacement := api.VhostReplacement{ID: u.id, Replaces: u.present.ID}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -93,8 +94,21 @@ func (u *upload) send(ctx context.Context) error {
 
 // post sends a request, and repeats it while the cluster is unavailable.
 func (u *upload) post(ctx context.Context, path string, request, response any) error {
+	return u.call(ctx, http.MethodPost, path, request, response)
+}
+
+// setBudget gives the restored vhost the limits that the state machine does not interpret.
+func (u *upload) setBudget(ctx context.Context, limits map[string]int64) (err error) {
+	for name, value := range limits {
+		path := "/api/vhost-limits/" + url.PathEscape(u.name) + "/" + name
+		err = errors.Join(err, u.call(ctx, http.MethodPut, path, api.NewLimit{Value: &value}, nil))
+	}
+	return err
+}
+
+func (u *upload) call(ctx context.Context, method, path string, request, response any) error {
 	for began := time.Now(); ; {
-		err := u.o.Call(ctx, http.MethodPost, path, request, response)
+		err := u.o.Call(ctx, method, path, request, response)
 		passing := errors.As(err, new(api.Unavailable)) || transient.Is(err)
 		switch {
 		case err != nil && ctx.Err() != nil:

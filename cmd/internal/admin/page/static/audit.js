@@ -15,7 +15,7 @@ const columns = [
   { title: "User", long: true, cell: (l) => html`
     <${Name} of=${l.by || l.user || ""} none="–" />
     <small><${Dotted} list=${[l.principal && html`<${Name} of=${l.principal} />`, l.peer]} /></small>` },
-  { title: "Time", number: true, cell: (l) => html`${time(Date.parse(l.time))}<small>${nodeName(l.node)}</small>` },
+  { title: "Time", number: true, cell: (l) => html`${time(Date.parse(l.time))}<small>${l.site} ${nodeName(l.node)}</small>` },
 ];
 
 /** @param {{ route: import("./router.js").Route }} p */

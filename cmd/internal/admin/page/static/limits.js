@@ -13,10 +13,12 @@ import { requireUser, UserField } from "./users.js";
 
 /** @typedef {{ owner: string, name: string, value: number }} Limit */
 
+const vhostLimits = ["max-connections", "max-queues", "max-bytes", "max-publish-rate", "max-connection-rate"];
+
 export function Limits() {
   const { admin } = useViewer();
   return html`
-    <${LimitsOf} kind="vhost" title="Vhost" names=${["max-connections", "max-queues"]} editable=${admin} />
+    <${LimitsOf} kind="vhost" title="Vhost" names=${vhostLimits} editable=${admin} />
     ${admin && html`<${LimitsOf} kind="user" title="User" names=${["max-connections", "max-channels"]} editable />`}`;
 }
 

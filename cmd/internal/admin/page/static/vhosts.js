@@ -1,7 +1,7 @@
 // Virtual hosts.
 
 import { html } from "./vendor.js";
-import { count, counted } from "./format.js";
+import { bytes, count, counted, rate, rateOf } from "./format.js";
 import { apiPath, RequestError, requireAbsent, send } from "./http.js";
 import { href } from "./router.js";
 import { Name } from "./components.js";
@@ -25,6 +25,9 @@ const deleteVhost = (name) => async (form) => {
   return send("DELETE", apiPath("vhosts", name));
 };
 
+/** @param {number} used @param {number | undefined} limit @param {(n: number) => string} format */
+const ofLimit = (used, limit, format) => (limit === undefined || limit < 0 ? format(used) : `${format(used)} of ${format(limit)}`);
+
 /** @type {import("./table.js").Column<api.Vhost>[]} */
 const columns = [
   { title: "Vhost", cell: (v) => html`<a class="row" href=${href(["queues", v.name])}><${Name} of=${v.name} /></a>` },
@@ -32,6 +35,8 @@ const columns = [
   { title: "Raft group", number: true, minor: true, cell: (v) => (v.groups ? `${v.groups.join(", ")} (${v.fragments} fragments)` : v.group) },
   { title: "Durability", minor: true, cell: (v) => html`<${Durability} of=${v.class} />` },
   { title: "Messages", number: true, cell: (v) => count(v.messages) },
+  { title: "Stored", number: true, cell: (v) => ofLimit(v.stored_bytes, v.limits?.["max-bytes"], bytes) },
+  { title: "Published", number: true, minor: true, cell: (v) => ofLimit(rateOf(v.message_stats, "publish"), v.limits?.["max-publish-rate"], rate) },
   { title: "", cell: (v) => (v.protected_from_deletion ? html`<span class="quiet">protected</span>` : html`
     <${Action} title="Delete vhost" label="Delete" danger run=${deleteVhost(v.name)} notice="Vhost deleted.">
       <p>This deletes <${Name} of=${v.name} /> with all its queues, exchanges and policies and ${counted(v.messages + v.retained_messages, "message")}, and closes its connections.</p>

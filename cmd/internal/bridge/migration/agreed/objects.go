@@ -135,8 +135,8 @@ func rules(d *api.Definitions, vhost string) Objects {
 		case p.Vhost != vhost:
 		case p.Component == api.ComponentOperatorPolicy:
 			all[Object{Kind: OperatorPolicy, Name: p.Name}] = DigestOf(p.Value)
-		case p.Component == api.ComponentLimits:
-			all[Object{Kind: Limits}] = DigestOf(p.Value)
+		case p.Component == api.ComponentLimits && api.WithoutBudget(p.Value) != nil:
+			all[Object{Kind: Limits}] = DigestOf(api.WithoutBudget(p.Value))
 		}
 	}
 	return all

@@ -1,10 +1,11 @@
-package core
+package sizes
 
 // The approximate memory use of a queue and of each of its items, in bytes.
 const (
 	memoryOfQueue    = 800
 	memoryOfFlight   = 32
 	memoryOfConsumer = 200
+	memoryOfRetained = 300
 	memoryOfKey      = 250 // of a deduplicated message
 	memoryOfMember   = 18  // the part of a message in its group
 )
@@ -24,17 +25,15 @@ var (
 
 func (x itemMemory) of(n int) int { return min(n, x.few)*x.unpacked + max(n-x.few, 0)*x.packed }
 
-func (q *queue) memory() uint64 {
-	bytes := memoryOfQueue + memoryOfFlight*int(q.Unacked) + memoryOfConsumer*q.consumers.len()
-	bytes += memoryOfReady.of(q.ready.Len()) + memoryOfReady.of(q.notes.Len()) + memoryOfDelayed.of(q.delayed.len())
-	if q.ready.Len() > 0 && q.ready.Top().Head().Flags&flagSideData != 0 {
-		bytes += memoryOfAnnotations.of(q.ready.Len())
-	}
-	if q.deduplicates() {
-		bytes += memoryOfKey * q.notes.Len()
-	}
-	if q.grouped() {
-		bytes += memoryOfMember*q.notes.Len() + memoryOfGroup.of(q.groups.Len())
-	}
-	return uint64(bytes)
+// Counts has the numbers of the objects in a queue or a vhost.
+type Counts struct {
+	Queues, Consumers, Ready, InFlight, Delayed, Retained int
+	Notes, Annotated, Keys, Members, Groups               int
+}
+
+// Memory estimates the bytes that the objects take.
+func (c *Counts) Memory() uint64 {
+	bytes := memoryOfQueue*c.Queues + memoryOfFlight*c.InFlight + memoryOfConsumer*c.Consumers + memoryOfRetained*c.Retained
+	bytes += memoryOfReady.of(c.Ready) + memoryOfReady.of(c.Notes) + memoryOfDelayed.of(c.Delayed) + memoryOfAnnotations.of(c.Annotated)
+	return uint64(bytes + memoryOfKey*c.Keys + memoryOfMember*c.Members + memoryOfGroup.of(c.Groups))
 }

@@ -1,0 +1,105 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/access/trail"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/core"
+)
+
+// changesAt returns the audit log's changes of one kind, the oldest first.
+func (n *Node) changesAt(event string) []api.AuditLine {
+	lines := mustGet[[]api.AuditLine](n, "/api/audit?changes=true&count=1000")
+	slices.Reverse(lines)
+	return slices.DeleteFunc(lines, func(x api.AuditLine) bool { return x.Event != event })
+}
+
+func (n *Node) wantCreations(vhosts []string) {
+	var got []string
+	for _, x := range n.changesAt("vhost_put") {
+		if got = append(got, x.Vhost); x.By != user || !strings.Contains(x.Peer, ":") {
+			n.world.Errorf("the record %+v does not have its actor and address", x)
+		}
+	}
+	if len(got) < len(vhosts) || !slices.Equal(got[:len(vhosts)], vhosts) || len(got) > len(vhosts)+1 { // one may have got no answer
+		n.world.Errorf("%s has the records of %v, want %v", n.Name, got, vhosts)
+	}
+}
+
+func TestTheAuditLogHasEveryChangeThatSucceededBeforeTheLossOfItsSite(t *testing.T) {
+	Search(t, 2, func(w *World) {
+		random := w.Random("changes")
+		p := addLinkedSites(w, Pick(random, []int{1, 3}), 1, 1).withMemoryStore().start().protect()
+		var succeeded []string
+		for i := range 1 + random.IntN(8) {
+			name := fmt.Sprint("team", i)
+			Pick(random, p.primary.Nodes).mustSubmit(http.MethodPut, "/api/vhosts/"+name, "{}")
+			succeeded = append(succeeded, name)
+		}
+		p.primary.killNodes()
+		p.awaitFailover(failoverBound)
+		n := p.standby.contact()
+		n.wantCreations(succeeded)
+		n.Kill()
+		n.Start()
+		w.Await("the node is ready", func() error { return w.Operator.Ready(n) })
+		time.Sleep(noticeTime)
+		n.wantCreations(succeeded)
+	})
+}
+
+func TestTheAuditLogHasAStandbysChangesAndIsInBackups(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		p := addLinkedSites(w, 1, 1, 1).start()
+		n, other := p.primary.contact(), p.standby.contact()
+		n.mustSubmit(http.MethodPut, "/api/vhosts/team", "{}")
+		p.awaitCaughtUp()
+		heal := p.cutLink()
+		other.mustSubmit(http.MethodPut, "/api/node/alarm-limits", `{"disk_free_min":{"bytes":1}}`)
+		other.Kill()
+		heal()
+		other.Start()
+		n.awaitText("/api/audit", "alarm_limits_set")
+		time.Sleep(noticeTime)
+		restored := p.restoreElsewhere()
+		restored.Start()
+		restored.awaitText("/api/audit", "alarm_limits_set")
+		for _, at := range []*Node{n, other, restored} {
+			at.wantCreations([]string{"team"})
+			if got := at.changesAt("alarm_limits_set"); len(got) != 1 {
+				w.Errorf("%s has the records %v", at.Name, got)
+			}
+		}
+	})
+}
+
+func TestTheAuditLogKeepsToItsSize(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		n := startSiteOfGroups(w, 1, 1).contact()
+		running := n.process.started.Load()
+		const recordBytes = 20 << 10
+		e := audit.Event{Event: "large", Messages: slices.Repeat([]string{strings.Repeat("x", 1000)}, audit.MessagesMax)}
+		for e.Count = 1; e.Count <= trail.BytesMax/recordBytes+100; e.Count++ {
+			running.Management().Record(context.Background(), e)
+		}
+		time.Sleep(time.Minute)
+		var kept []core.ParameterInfo
+		running.Groups().View(groups.System, func(m *core.View) { kept = m.AuditRecords("\xff", trail.BytesMax) })
+		bytes := 0
+		for _, p := range kept {
+			bytes += len(p.Value)
+		}
+		if bytes > trail.BytesMax || bytes < trail.BytesMax-2*recordBytes {
+			w.Errorf("the records have %d bytes", bytes)
+		}
+	})
+}
