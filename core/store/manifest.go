@@ -127,14 +127,18 @@ func isCurrent(manifest string, names []string) bool {
 	}
 	newest := number(manifest, manifestPrefix)
 	var marked uint64
-	hasPrevious := false
+	hasPrevious, starts := false, 0
 	for _, name := range names {
 		marked = max(marked, number(name, syncedPrefix+manifestPrefix))
 		hasPrevious = hasPrevious || (name != manifest && strings.HasPrefix(name, manifestPrefix))
+		if number(name, optionsPrefix) > newest {
+			starts++
+		}
 	}
 	// The first manifest has no predecessor. It is current if the record of options is that of the first start too.
 	neverReopened := newest == 1 && slices.Contains(names, firstOptions)
-	return marked == newest || (marked < newest && (hasPrevious || neverReopened))
+	// Each start writes a manifest, and then its options. Just after one, the files of earlier starts can still exist.
+	return marked == newest || (marked < newest && starts <= 1 && (hasPrevious || neverReopened))
 }
 
 // Exists reports whether dir has a store, intact or not.

@@ -52,6 +52,15 @@ func TestOnlyTheCurrentManifestGetsAMarkerAgain(t *testing.T) {
 	}
 }
 
+func TestAManifestIsOutdatedAfterALaterStart(t *testing.T) {
+	names := []string{"MANIFEST-000001", "MANIFEST-000007", "OPTIONS-000003", "OPTIONS-000009", "OPTIONS-000015"}
+	for _, manifest := range names[:2] {
+		if isCurrent(manifest, names) {
+			t.Errorf("%s is accepted", manifest)
+		}
+	}
+}
+
 func TestStreamsCountAsIntactOnlyAfterTheyWereRead(t *testing.T) {
 	for _, damaged := range []bool{false, true} {
 		b := newStreams(t, vfs.NewMem())
