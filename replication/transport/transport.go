@@ -93,7 +93,7 @@ type Transport struct {
 	traffic   atomic.Uint64
 	lastLate  atomic.Pointer[time.Time] // when a ping to any peer was last late
 	claim     atomic.Pointer[claim]
-	transfers sync.Map                  // the *chunkReader of each incoming snapshot, by transferID
+	transfers sync.Map // the *chunkReader of each incoming snapshot, by transferID
 
 	mu        sync.Mutex
 	peers     map[uint64]*peer
