@@ -108,7 +108,8 @@ func (a *audit) packedDelayed(x *delayed) {
 func (a *audit) sizes(v *vhost) {
 	var counted sizes.Stored
 	for q := range v.queues.all() {
-		if counted.AddQueued(q.bytes); q.stream != nil {
+		counted.AddQueued(q.bytes)
+		if q.stream != nil {
 			counted.AddQueued(q.stream.bytes)
 		}
 	}

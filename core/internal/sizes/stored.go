@@ -43,7 +43,8 @@ func (s *Stored) CountWaiting(n int, bytes uint64, atExchange bool, exchange str
 	if !found {
 		s.AtExchange = slices.Insert(s.AtExchange, at, Exchange{Name: exchange})
 	}
-	if s.AtExchange[at].Bytes += bytes; s.AtExchange[at].Bytes == 0 {
+	s.AtExchange[at].Bytes += bytes
+	if s.AtExchange[at].Bytes == 0 {
 		s.AtExchange = slices.Delete(s.AtExchange, at, at+1)
 	}
 }

@@ -57,7 +57,8 @@ func TestABucketSavesUpOneSecondAndKeepsItsDebt(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	for _, step := range []struct{ seconds, published, want int64 }{{0, 0, 10}, {60, 4, 6}, {0, 36, -30}, {2, 0, -10}, {5, 0, 10}} {
 		now = now.Add(time.Duration(step.seconds) * time.Second)
-		if b.refill(now, 10, step.published); int64(b.messages) != step.want {
+		b.refill(now, 10, step.published)
+		if int64(b.messages) != step.want {
 			t.Errorf("after %+v it has %v", step, b.messages)
 		}
 	}

@@ -1,6 +1,7 @@
 package budget
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -44,6 +45,7 @@ type Service struct {
 	uses      map[string]*use  // by vhost
 	shared    bool             // several vhosts are in use
 	buckets   map[string]*bucket
+	fullAt    map[string]int64 // what each vhost without headroom stored when it became so
 	published map[string]int64 // see report
 	busy      bool             // this node's clients have published since the last grant, or wait
 	reports   map[uint64]report
@@ -110,12 +112,20 @@ func (s *Service) grant(context.Context) error {
 	tightest := s.addUp()
 	parts := min(max(len(s.o.Groups.Members()), 1), partsMax)
 	credits := make(map[string]session.Credit, len(s.uses))
+	fullAt := map[string]int64{}
 	for vhost, u := range s.uses {
 		credit := u.credit(parts)
+		if credit.BytesReason != "" && credit.Bytes <= 0 {
+			// Workers may go on while the vhost hardly grows. After a limit was lowered, or the disk has filled, they could
+			// otherwise never empty it.
+			fullAt[vhost] = cmp.Or(s.fullAt[vhost], u.bytes)
+			credit.Bytes = max(credit.Bytes, min(fullAt[vhost]-u.bytes, 0))
+		}
 		credit.Bytes -= spent[vhost].Bytes // they may still be on their way to the log
 		s.pace(&credit, vhost, spent[vhost].Messages, parts)
 		credits[vhost] = credit
 	}
+	s.fullAt = fullAt
 	s.busy = s.o.Flow.Grant(credits, (&use{room: tightest}).credit(parts), spent) || len(spent) > 0
 	return s.nextStep(len(local) < len(s.o.Groups.Data()))
 }

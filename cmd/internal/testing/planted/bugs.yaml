@@ -478,8 +478,8 @@
 - name: queue-bytes-miscounted
   breaks: A queue's count of bytes agrees with its messages.
   file: core/queue_ready.go
-  old: 'q.bytes -= q.vhost.sizeOf(r)'
-  new: 'q.bytes -= q.vhost.sizeOf(r); if planted() { q.bytes++ }'
+  old: 'q.bytes -= size'
+  new: 'q.bytes -= size; if planted() { q.bytes++ }'
   test: cmd/internal/testing/simulation TestThreeNodesLoseTheirLeaderAndNoConfirmedMessage -seeds=1
 
 - name: repeated-declare-not-charged

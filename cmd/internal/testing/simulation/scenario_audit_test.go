@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
-	"github.com/understudy-mq/understudy/cmd/internal/access/trail"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/trail"
 	"github.com/understudy-mq/understudy/core"
 )
 

@@ -269,7 +269,7 @@ func TestAWorkerEmptiesAVhostThatIsFull(t *testing.T) {
 		for range jobs {
 			c.store("jobs", strings.Repeat("x", resultBytes))
 		}
-		n.setLimit("noisy", api.LimitBytes, jobs*resultBytes-session.WorkerBytes/2)
+		n.setLimit("noisy", api.LimitBytes, noisyBudget)
 		worker := n.openClient("noisy")
 		deliveries := worker.subscribe("jobs", false)
 		c.declare("classic", "results")

@@ -42,9 +42,10 @@ func TestAStandbyAdmitsALateNodeAndOneThatLostItsData(t *testing.T) {
 		p := addLinkedSites(w, 3, 3, 1)
 		first, late := p.standby.Nodes[0], p.standby.Nodes[2]
 		empty := late.disk.Restart()
+		p.standby.Start()
+		time.Sleep(noticeTime) // the cluster forms with all its nodes, but has no data yet
+		late.Kill()
 		p.primary.Start()
-		first.Start()
-		first.neighbour().Start()
 		w.Await("the primary is ready", func() error { return w.Operator.Ready(p.primary.Nodes...) })
 		p.awaitCaughtUp()
 		p.start()

@@ -2,7 +2,6 @@ package deployment
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -63,7 +62,10 @@ func (w *writer) keepAuthority() (err error) {
 		a.signer, err = tls.X509KeyPair(a.certificates, key)
 		w.fail("ca.key", err)
 	}
-	return cmp.Or(w.err, w.checkAuthority(describes(w.files[rotationFile("ca.crt", "new")], nextKey)))
+	if w.err != nil {
+		return w.err
+	}
+	return w.checkAuthority(describes(w.files[rotationFile("ca.crt", "new")], nextKey))
 }
 
 func (w *writer) readProvidedAuthority() ([]byte, error) {

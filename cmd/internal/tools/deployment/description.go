@@ -1,7 +1,6 @@
 package deployment
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -100,7 +99,10 @@ func (d *Description) parse() (sites []site, err error) {
 		}
 	}
 	for _, s := range sites {
-		if err := cmp.Or(d.checkReachable(s, seen), d.checkWitnessOutlives(s)); err != nil {
+		if err := d.checkReachable(s, seen); err != nil {
+			return nil, err
+		}
+		if err := d.checkWitnessOutlives(s); err != nil {
 			return nil, err
 		}
 	}

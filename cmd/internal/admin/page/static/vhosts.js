@@ -25,8 +25,11 @@ const deleteVhost = (name) => async (form) => {
   return send("DELETE", apiPath("vhosts", name));
 };
 
-/** @param {number} used @param {number | undefined} limit @param {(n: number) => string} format */
-const ofLimit = (used, limit, format) => (limit === undefined || limit < 0 ? format(used) : `${format(used)} of ${format(limit)}`);
+/** @param {number} used @param {number | undefined} limit @param {(n: number) => import("./format.js").Quantity} format */
+function ofLimit(used, limit, format) {
+  const amounts = limit === undefined || limit < 0 ? [used] : [used, limit];
+  return amounts.map(format).map((q) => q.value + q.unit).join(" of ");
+}
 
 /** @type {import("./table.js").Column<api.Vhost>[]} */
 const columns = [

@@ -139,7 +139,8 @@ func (t *Trail) beyond(bytes, limit int) (keys []string) {
 	// A node's wrong clock cannot move the cluster's time, and so cannot empty the log.
 	oldest := keyAt(t.o.Groups.Now(groups.System).Add(-Retention))
 	t.stored(afterAll, func(p core.ParameterInfo) bool {
-		if bytes -= len(p.Value); bytes < 0 || p.Name < oldest {
+		bytes -= len(p.Value)
+		if bytes < 0 || p.Name < oldest {
 			keys = append(keys, p.Name)
 		}
 		return len(keys) < limit
