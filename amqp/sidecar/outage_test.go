@@ -190,6 +190,9 @@ func TestAJobStaysIfAPromotionMayHaveLostItsResult(t *testing.T) {
 		worker + "publish=r ack crash promote":                "q=jr",
 		worker + "publish=r close crash promote ack":          "q=r",
 		worker + "result crash promote wait=2s":               closed + "2:closed(...) q=j discarded 1 lost 2",
+		worker + "result crash ack promote":                   closed + "2:closed(...) q=j discarded 1 lost 2",
+		worker + "result close crash ack promote":             closed + "q=j discarded 1 ...",
+		worker + "catch-up publish=r crash ack promote":       "q=r",
 		worker + "result close crash promote ack":             closed + "q=j discarded 1 ...",
 		worker + "publish=r flood=20 close crash promote ack": closed + "q=j ...",
 	})

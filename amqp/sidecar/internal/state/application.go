@@ -92,10 +92,14 @@ func (e *Received) accept(s *Session, f *frames.Frame) {
 		e.countLate(s, f)
 		return
 	}
-	if s.results.keepsJobs && slices.Contains(settlements, id) {
+	settles := slices.Contains(settlements, id)
+	if settles && s.results.keepsJobs {
 		return
 	}
 	s.in.Accept(f)
+	if settles {
+		s.results.settled = s.in.End
+	}
 	if f.Type == wire.FrameHeader && !s.in.Pieces && s.in.Expected() > 0 { // the ledger now has the announced message
 		s.claim.announced = 0
 	}

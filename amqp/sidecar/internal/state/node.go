@@ -50,8 +50,7 @@ func (e Greeting) apply(s *Session) {
 	h.HasAllInput = in.First == 0
 	h.End = in.End
 	h.Sent = max(h.Sent, h.Applied, s.link.sent)
-	h.Incomplete = s.results.mayMiss(&s.shared.Results, in)
-	s.results.held = s.results.held || (h.Incomplete && s.uses.takesJobs())
+	s.results.greet(s)
 	h.Gone = s.app != Listening
 	h.Unwritten = s.out.dropped || s.out.bytes > 0 || in.HasUnreplicated()
 	s.actions.Frames = net.Buffers{in.AppendRequests(exact.Append(nil, h))}
@@ -104,9 +103,7 @@ func (e Resumed) continueFrom(s *Session, promoted bool) {
 	h.Name = e.Name
 	if promoted {
 		h.Doubtful = h.Sent
-	}
-	if promoted && in.Published > e.From {
-		s.results.noteRepeated(&s.shared.Results, in)
+		s.results.notePromotion(&s.shared.Results, in, e)
 	}
 	if (promoted || e.Recovering || h.Recovering) && s.obeys(resentNeedsProof) {
 		s.resent.add(e.From, in.End)
@@ -223,7 +220,7 @@ type Sending struct {
 
 func (e *Sending) apply(s *Session) {
 	l, in := &s.link, &s.in
-	unsent := l.sent < max(in.Requested, l.backlog) || len(e.Queries) > 0
+	unsent := (l.sent < max(in.Requested, l.backlog) && !s.results.heldBack) || len(e.Queries) > 0
 	idle := !unsent && s.input != Closed && s.app == Listening && !s.receiptDue()
 	if s.phase != Linked || (idle && !e.First) {
 		return
@@ -232,7 +229,9 @@ func (e *Sending) apply(s *Session) {
 	if l.sent < in.Requested || !l.receipted { // a request is answered early only after the receipt of earlier replies
 		all = e.appendReceipt(s, all)
 	}
-	all, l.sent = in.AppendFrom(all, l.sent, writeBytes)
+	if !s.results.heldBack {
+		all, l.sent = in.AppendFrom(all, l.sent, writeBytes)
+	}
 	all = append(e.appendReceipt(s, all), e.Queries...)
 	if !l.closeSent && l.sent == in.End && s.mayClose() {
 		all = append(all, s.ending.closeFrame)

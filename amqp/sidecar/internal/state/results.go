@@ -25,8 +25,10 @@ type results struct {
 	lost              bool // a promoted standby will never have one of its publishes
 	dropped, repeated suspectInput
 	repeatEnd         uint64 // the end of the publishes that it has last had to repeat
+	settled           uint64 // the end of its last settlement
 	held              bool   // new input waits until the other sessions have repeated their publishes
-	keepsJobs         bool   // new settlements are dropped, because the connection is closed for a missing result
+	heldBack          bool   // so does the input of the outage; with keepsJobs, it waits for the next hello
+	keepsJobs         bool   // no settlement may take effect, because the connection is closed for a missing result
 }
 
 // suspectInput says which input of a session is older than the last change of a counter.
@@ -49,11 +51,28 @@ func (r *results) follow(all *Results, in *ledger.Ledger) {
 	r.repeated.follow(all.repeated.Load(), in.End)
 }
 
-// noteRepeated tells the other sessions that a promoted standby lacks publishes of this one.
-func (r *results) noteRepeated(all *Results, in *ledger.Ledger) {
-	all.repeated.Add(1)
-	r.repeated.count++
-	r.repeatEnd = in.Published
+// greet adds to a hello what a node must know of missing results.
+func (r *results) greet(s *Session) {
+	h := &s.hello
+	h.Incomplete = r.mayMiss(&s.shared.Results, &s.in) || r.keepsJobs
+	r.held = r.held || (h.Incomplete && s.uses.takesJobs())
+	if r.keepsJobs && r.settled > s.in.Stored { // a node requeues only the jobs that repeated input settles
+		h.RedoEnd = h.End
+		r.heldBack = false
+	}
+}
+
+// notePromotion takes over a promoted standby's position.
+func (r *results) notePromotion(all *Results, in *ledger.Ledger, e Resumed) {
+	if in.Published > e.From {
+		all.repeated.Add(1)
+		r.repeated.count++
+	}
+	if e.Redoes {
+		r.repeatEnd = in.Published
+	}
+	// The standby takes the input of the outage for new. It would settle a job just before it refuses that job's result.
+	r.heldBack = r.held && !e.Redoes && r.settled > e.From
 }
 
 // noteDropped tells them that its unreplicated publishes are given up.
@@ -117,15 +136,27 @@ func (e HoldEnded) apply(s *Session) {
 	if !e.Decided {
 		ResultsLost{"a promoted standby has not yet accepted publishes that may be the results of its jobs"}.apply(s)
 	}
-	s.results.held = false
+	r := &s.results
+	r.held = false
+	switch {
+	case !r.heldBack:
+	case r.keepsJobs: // only a hello can make a node requeue the jobs
+		s.do(BreakLink)
+	default:
+		r.heldBack = false
+		s.do(Send)
+	}
 }
 
-// ResultsLost closes the connection of a worker, and drops the settlements that it has not passed on.
+// ResultsLost closes the connection of a worker. The settlements that it has not passed on leave their jobs in the queues.
 type ResultsLost struct{ Reason string }
 
 func (e ResultsLost) apply(s *Session) {
-	if s.uses.takesJobs() && s.input != Closed {
-		s.results.keepsJobs = true
+	if !s.uses.takesJobs() {
+		return
+	}
+	s.results.keepsJobs = true
+	if s.input != Closed {
 		s.dismiss(s.lose(e.Reason).Frame())
 	}
 }
