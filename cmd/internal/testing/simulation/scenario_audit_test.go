@@ -37,24 +37,39 @@ func (n *Node) wantCreations(vhosts []string) {
 
 func TestTheAuditLogHasEveryChangeThatSucceededBeforeTheLossOfItsSite(t *testing.T) {
 	Search(t, 2, func(w *World) {
-		random := w.Random("changes")
-		p := addLinkedSites(w, Pick(random, []int{1, 3}), 1, 1).withMemoryStore().start().protect()
-		var succeeded []string
-		for i := range 1 + random.IntN(8) {
-			name := fmt.Sprint("team", i)
-			Pick(random, p.primary.Nodes).mustSubmit(http.MethodPut, "/api/vhosts/"+name, "{}")
-			succeeded = append(succeeded, name)
-		}
-		p.primary.killNodes()
-		p.awaitFailover(failoverBound)
-		n := p.standby.contact()
-		n.wantCreations(succeeded)
-		n.Kill()
-		n.Start()
-		w.Await("the node is ready", func() error { return w.Operator.Ready(n) })
-		time.Sleep(noticeTime)
-		n.wantCreations(succeeded)
+		p := addLinkedSites(w, oneOrThree(w), 1, 1).withMemoryStore().start().protect()
+		p.keepsItsChanges(func() { p.awaitFailover(failoverBound) })
 	})
+}
+
+func TestTheAuditLogOfASynchronousPairNeedsNoWitness(t *testing.T) {
+	Search(t, 2, func(w *World) {
+		p := addLinkedSites(w, oneOrThree(w), 1, 1).start()
+		p.requireSync("block")
+		p.keepsItsChanges(func() { p.standby.contact().awaitSubmit(http.MethodPost, "/api/link/promote?force=true", "") })
+	})
+}
+
+// keepsItsChanges makes changes beside a slow link, loses the primary, and requires their records after a failover.
+func (p linkedSites) keepsItsChanges(failOver func()) {
+	random := p.Random("changes")
+	p.narrowLink(16 << 10)
+	var succeeded []string
+	for i := range 1 + random.IntN(8) {
+		name := fmt.Sprint("team", i)
+		Pick(random, p.primary.Nodes).mustSubmit(http.MethodPut, "/api/vhosts/"+name, "{}")
+		succeeded = append(succeeded, name)
+	}
+	p.cutLink()
+	p.primary.killNodes()
+	failOver()
+	n := p.standby.contact()
+	n.wantCreations(succeeded)
+	n.Kill()
+	n.Start()
+	p.Await("the node is ready", func() error { return p.Operator.Ready(n) })
+	time.Sleep(noticeTime)
+	n.wantCreations(succeeded)
 }
 
 func TestTheAuditLogHasAStandbysChangesAndIsInBackups(t *testing.T) {

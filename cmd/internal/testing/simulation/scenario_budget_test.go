@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -112,8 +113,26 @@ var waysOfStoring = map[string]storing{
 	}},
 }
 
+const behindSidecar = "AMQP 0-9-1 behind a sidecar"
+
+func (n *Node) openBehindSidecar(vhost string) func(int, string) error {
+	w, s := n.world, n.startSidecar(n.Name)
+	conn, err := amqp.DialConfig(n.AMQPURL()+vhost, amqp.Config{Dial: func(_, _ string) (net.Conn, error) {
+		return w.Clients.DialContext(context.Background(), "unix", s.socket)
+	}})
+	w.Must("connect through the sidecar", err)
+	w.Cleanup(func() { hangUp(conn) })
+	ch := scriptedClient{conn: conn, world: w}.withoutConfirms()
+	return func(_ int, body string) error {
+		return ch.Publish(jobExchange, "q", false, false, amqp.Publishing{Body: []byte(body)})
+	}
+}
+
 // openCareless connects a publisher that waits for nothing.
 func (n *Node) openCareless(vhost, protocol string) func(int, string) error {
+	if protocol == behindSidecar {
+		return n.openBehindSidecar(vhost)
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &carelessLink{
 		carelessClient: &carelessClient{name: n.Name, protocol: protocol, to: "q"}, clientVisit: &clientVisit{node: n},
@@ -183,7 +202,7 @@ func TestANoisyVhostBlocksOnlyItself(t *testing.T) {
 	Search(t, 6, func(w *World) {
 		random := w.Random("noise")
 		name := Pick(random, slices.Sorted(maps.Keys(waysOfStoring)))
-		way, protocol := waysOfStoring[name], Pick(random, []string{oneChannel, byAMQP10, bySTOMP, byMQTT})
+		way, protocol := waysOfStoring[name], Pick(random, []string{oneChannel, byAMQP10, bySTOMP, byMQTT, behindSidecar})
 		limited, copies := random.IntN(2) == 0, max(way.copies, 1)
 		s := w.addSiteOfGroups("a", Pick(random, []int{1, 3}), 1+random.IntN(2))
 		const diskBytes, roomBytes = 256 << 20, 16 << 20
@@ -283,7 +302,7 @@ func TestAWorkerEmptiesAVhostThatIsFull(t *testing.T) {
 }
 
 func TestAVhostsRatesHoldAcrossItsNodes(t *testing.T) {
-	protocols := map[string]string{oneChannel: oneChannel, byAMQP10: byAMQP10, bySTOMP: bySTOMP, byMQTT: byMQTT}
+	protocols := map[string]string{oneChannel: oneChannel, byAMQP10: byAMQP10, bySTOMP: bySTOMP, byMQTT: byMQTT, behindSidecar: behindSidecar}
 	runCases(t, protocols, func(w *World, protocol string) {
 		const rate, seconds = 200, 20
 		s := startSiteOfGroups(w, 3, 1)

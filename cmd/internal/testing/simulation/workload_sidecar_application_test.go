@@ -73,9 +73,15 @@ func (a *sidecarApplication) anySidecar() listeningSidecar {
 	if len(a.sidecars) > 0 && a.random.IntN(2) == 0 {
 		return Pick(a.random, a.sidecars)
 	}
-	w := a.world
-	n := Pick(a.random, w.Nodes())
-	log := journalWriter{w, fmt.Sprintf("sidecar %d of /%s", len(a.sidecars)+1, a.name)}
+	s := Pick(a.random, a.world.Nodes()).startSidecar(fmt.Sprintf("%s-%d", a.name, len(a.sidecars)+1))
+	a.sidecars = append(a.sidecars, s)
+	return s
+}
+
+// startSidecar starts a sidecar that knows only this node.
+func (n *Node) startSidecar(name string) listeningSidecar {
+	w := n.world
+	log := journalWriter{w, "sidecar " + name}
 	w.Eventf("%s knows %s", log.source, n.Name)
 	s, err := sidecar.New(sidecar.Options{
 		URLs:        []string{n.Name + amqpPort},
@@ -83,7 +89,7 @@ func (a *sidecarApplication) anySidecar() listeningSidecar {
 		Logger:      slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
 	})
 	w.Must("start a sidecar", err)
-	socket := fmt.Sprintf("/run/%s-%d", a.name, len(a.sidecars)+1)
+	socket := "/run/" + name
 	l, err := w.Clients.Listen("unix", socket)
 	w.Must("listen for applications", err)
 	w.running.Go(func() { _ = s.Serve(l) }) // it ends with the listener
@@ -93,8 +99,7 @@ func (a *sidecarApplication) anySidecar() listeningSidecar {
 		cancel()
 		_ = s.Shutdown(ctx) // only a failed run still has connections
 	})
-	a.sidecars = append(a.sidecars, listeningSidecar{s, socket})
-	return a.sidecars[len(a.sidecars)-1]
+	return listeningSidecar{s, socket}
 }
 
 func (a *sidecarApplication) startReceiver(name string, prefetch int, run func(*program) error) {

@@ -117,7 +117,11 @@ func progressOf(r *groups.Replica, _ struct{}) (p groupProgress, err error) {
 // applied elsewhere, or at once if confirms do not wait for it. The error is that of ctx.
 func (d *Driver) AwaitStandby(ctx context.Context) error {
 	set := d.o.Groups
-	if s, _ := d.snapshot(); !s.On() && !slices.ContainsFunc(set.All(), func(id uint64) bool { return set.Link(id).Guard.On() }) {
+	mayWait := func(id uint64) bool {
+		l := set.Link(id)
+		return l.Guard.On() || waits(l)
+	}
+	if s, _ := d.snapshot(); !s.On() && !slices.ContainsFunc(set.All(), mayWait) {
 		return nil
 	}
 	for ids := set.All(); len(ids) > 0; task.Sleep(ctx, stepInterval) {
@@ -131,24 +135,44 @@ func (d *Driver) AwaitStandby(ctx context.Context) error {
 			}
 		}
 		// A primary whose confirms do not wait for the standby can ignore groups that have not responded.
-		if ids = slices.Collect(maps.Keys(failed)); len(ids) == 0 || !set.Link(groups.System).Guard.Holds() {
+		if ids = slices.Collect(maps.Keys(failed)); len(ids) == 0 || !waits(d.governing(groups.System)) {
 			break
 		}
 	}
 	return nil
 }
 
-// awaitGroup waits until the standby has replicated a group up to p, or the group's confirms no
-// longer wait for the standby (its guard counter is even). A new group has no such counter yet, and
-// uses the system group's.
-func (d *Driver) awaitGroup(ctx context.Context, id uint64, p groupProgress) error {
+// waits reports whether a group's confirms wait for the standby, by automatic failover or by a mode.
+func waits(l core.Link) bool {
+	if l.Guard.On() {
+		return l.Guard.Holds()
+	}
+	return l.Confirms == entry.GateUp
+}
+
+// governing returns the replication state that decides whether a group's changes wait for the standby. A new group has
+// no guard yet, and uses the system group's. The system group has no mode, and waits if any other group does.
+func (d *Driver) governing(id uint64) core.Link {
 	set := d.o.Groups
-	for ; ctx.Err() == nil; task.Sleep(ctx, 2*time.Millisecond) {
-		l := set.Link(id)
-		if l.Guard.Number == 0 {
-			l = set.Link(groups.System)
+	own, system := set.Link(id), set.Link(groups.System)
+	if own.Guard.Number == 0 && system.Guard.On() {
+		return system
+	}
+	if id == groups.System && !own.Guard.On() {
+		for _, data := range set.Data() {
+			if l := set.Link(data); waits(l) {
+				return l
+			}
 		}
-		holds, reader := l.Guard.Holds(), l.ConfirmsFor
+	}
+	return own
+}
+
+// awaitGroup waits until the standby has replicated a group up to p, or the group's confirms no longer wait for the standby.
+func (d *Driver) awaitGroup(ctx context.Context, id uint64, p groupProgress) error {
+	for ; ctx.Err() == nil; task.Sleep(ctx, 2*time.Millisecond) {
+		l := d.governing(id)
+		holds, reader := waits(l), l.ConfirmsFor
 		if p.Guard.Over(l.Guard) {
 			holds, reader = p.Guard.Holds(), p.Reader
 		}
