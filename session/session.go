@@ -103,6 +103,7 @@ type Session struct {
 	err   error  // the error of an earlier submit
 
 	publishes uint64         // among the commands in buf
+	metered   int            // the bytes of buf that count against the vhost's credit already
 	published *atomic.Uint64 // Attach.Published
 	meter     *meter         // nil for the broker's reports
 
@@ -385,6 +386,7 @@ func (s *Session) FragmentOf(channel uint16, pieces [][]byte) {
 	for _, p := range pieces {
 		s.buf = append(s.buf, p...)
 	}
+	s.metered += size
 	s.encoded()
 }
 
@@ -408,8 +410,19 @@ func (s *Session) encoded() {
 }
 
 func (s *Session) flushIfFull() {
-	if len(s.buf) >= flushBytes && s.exact == nil {
+	switch {
+	case len(s.buf)-s.metered < flushBytes:
+	case s.exact == nil:
 		s.err = s.Flush()
+	default: // an exact session submits all input that has waited at once, which would pass its vhost's limit
+		s.meterBuffer()
+	}
+}
+
+func (s *Session) meterBuffer() {
+	if s.publishes > 0 {
+		s.meter.countBytes(len(s.buf) - s.metered)
+		s.metered = len(s.buf)
 	}
 }
 
@@ -441,13 +454,11 @@ func (s *Session) submitWith(submit func([]byte, int) error) error {
 		return s.err
 	}
 	s.pause.await(s.endpoint)
-	if s.publishes > 0 {
-		if s.published != nil {
-			s.published.Add(s.publishes)
-		}
-		s.meter.countBytes(len(s.buf))
-		s.publishes = 0
+	s.meterBuffer()
+	if s.publishes > 0 && s.published != nil {
+		s.published.Add(s.publishes)
 	}
+	s.publishes, s.metered = 0, 0
 	s.err = submit(s.buf, s.n)
 	s.n = 0
 	s.submitted()
