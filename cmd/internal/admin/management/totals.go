@@ -46,9 +46,14 @@ func (c *Cluster) readVhostTotals(r *groups.Replica, x totalsRequest) (rows []to
 	var list []counted
 	if !c.groups.TryView(r.ID, func(m *core.View) {
 		for _, v := range m.Vhosts() {
-			if x.IDs[v.ID] {
-				list = append(list, counted{v, countersOf(m, v.Name), limitsIn(m, v.Name)})
+			if !x.IDs[v.ID] {
+				continue
 			}
+			row := counted{VhostInfo: v, counters: countersOf(m, v.Name)}
+			if x.Each && v.Fragment == 0 {
+				row.limits = limitsIn(m, v.Name)
+			}
+			list = append(list, row)
 		}
 	}) {
 		return nil, errStalled
@@ -58,7 +63,7 @@ func (c *Cluster) readVhostTotals(r *groups.Replica, x totalsRequest) (rows []to
 		size = 1
 	}
 	for part := range slices.Chunk(list, size) {
-		row := totals{ID: part[0].ID, Waiting: vhostWaiting(&part[0].VhostInfo)}
+		row := totals{ID: part[0].ID, Limits: shownLimits(part[0].limits), Waiting: vhostWaiting(&part[0].VhostInfo)}
 		var whose []rates.Subject
 		var ready, unacknowledged uint64
 		var sum core.Counters
@@ -73,9 +78,6 @@ func (c *Cluster) readVhostTotals(r *groups.Replica, x totalsRequest) (rows []to
 			row.Retained += v.Retained
 			row.RetainedBytes += v.RetainedBytes
 			row.StoredBytes += v.StoredBytes
-			if x.Each && v.Fragment == 0 {
-				row.Limits = shownLimits(v.limits)
-			}
 			whose = append(whose, rates.Vhost(r.ID, v.Name))
 			ready += v.Ready
 			unacknowledged += v.Unacknowledged

@@ -16,7 +16,10 @@ import (
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
-var budgetOf = groups.NewQuery("budget", budget.LimitsOf)
+var allLimitsOf = groups.NewQuery("vhost-limits", func(m *core.View, vhost string) groups.Found[map[string]int64] {
+	v, ok := m.Vhost(vhost)
+	return groups.Find(withCounts(budget.LimitsOf(m, vhost), &v), ok)
+})
 
 // withCounts adds the limits that the state machine enforces to those of a vhost's budget.
 func withCounts(limits budget.Limits, v *core.VhostInfo) map[string]int64 {
@@ -47,12 +50,12 @@ func (c *Cluster) limitsOf(vhost string) (limits map[string]int64, ok bool) {
 	if !ok {
 		return nil, false
 	}
-	var own budget.Limits
 	if feature.VhostBudgets.In(c.groups.Level(home.Group)) { // an older node would not know the query
-		own = ask(c, vhost, budgetOf, vhost)
+		found := ask(c, vhost, allLimitsOf, vhost)
+		return found.Value, found.OK
 	}
 	v := ask(c, vhost, vhostByName, vhost)
-	return withCounts(own, &v.Value), v.OK
+	return withCounts(nil, &v.Value), v.OK
 }
 
 // VhostLimits lists the limits of vhosts that have any.

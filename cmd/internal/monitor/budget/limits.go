@@ -20,11 +20,16 @@ func (l Limits) of(name string) (value int64, limits bool) {
 	return value, set && value != api.Unlimited
 }
 
-// LimitsOf returns the limits of a vhost, from its first group.
-func LimitsOf(m *core.View, vhost string) Limits {
-	limits := Limits{}
+// LimitsOf returns the limits of a vhost, from its first group. It returns nil if none is set.
+func LimitsOf(m *core.View, vhost string) (limits Limits) {
 	for _, p := range m.VhostParameters(vhost) {
-		if value, err := strconv.ParseInt(p.Value, 10, 64); p.Component == component && err == nil {
+		if p.Component != component {
+			continue
+		}
+		if limits == nil {
+			limits = Limits{}
+		}
+		if value, err := strconv.ParseInt(p.Value, 10, 64); err == nil {
 			limits[p.Name] = value
 		}
 	}

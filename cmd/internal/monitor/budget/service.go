@@ -67,16 +67,12 @@ type part struct {
 }
 
 func measure(m *core.View) (u usage) {
-	limited := map[string]bool{}
-	for _, p := range m.AllVhostParameters() {
-		limited[p.Vhost] = limited[p.Vhost] || p.Component == component
-	}
 	m.EachVhost(func(v core.VhostInfo) {
 		if v.Fragment == 0 && (v.StoredBytes > 0 || v.Queues > 0 || v.Sessions > 0) {
 			u.InUse++
 		}
-		if v.StoredBytes >= bytesMin || limited[v.Name] {
-			u.Vhosts = append(u.Vhosts, part{v.Name, v.ID, int64(v.StoredBytes), int64(v.MemoryBytes), LimitsOf(m, v.Name)})
+		if limits := LimitsOf(m, v.Name); v.StoredBytes >= bytesMin || limits != nil {
+			u.Vhosts = append(u.Vhosts, part{v.Name, v.ID, int64(v.StoredBytes), int64(v.MemoryBytes), limits})
 		}
 	})
 	return u
