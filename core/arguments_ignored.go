@@ -19,6 +19,7 @@ const argumentPlacementTag = "x-member-placement-tag"
 
 // IgnoredArgument is a part of a declaration, or of a policy, that has no effect.
 type IgnoredArgument struct {
+	Vhost  string
 	Object string // the queue or exchange, with its vhost
 	What   string // the argument, or the binding
 	Why    string // the reason, and the consequence
@@ -101,11 +102,11 @@ func (v *vhost) appendIgnored(list []IgnoredArgument) []IgnoredArgument {
 	const noMessage = ", so no message arrives there"
 	for _, q := range fitting(v.ignoring.queues, list) {
 		argument, why := v.ignoredOf(q.set, message.TableOf(q.Arguments))
-		list = append(list, IgnoredArgument{v.named("queue", q.Name), argument, why})
+		list = append(list, IgnoredArgument{v.Name, v.named("queue", q.Name), argument, why})
 	}
 	for _, x := range fitting(v.ignoring.exchanges, list) {
-		alternate := v.exchangeSettings(x).Text(settings.ArgumentAlternate)
-		list = append(list, IgnoredArgument{v.named("exchange", x.Name), settings.ArgumentAlternate, onlyBroker(alternate) + noMessage})
+		why := onlyBroker(v.exchangeSettings(x).Text(settings.ArgumentAlternate)) + noMessage
+		list = append(list, IgnoredArgument{v.Name, v.named("exchange", x.Name), settings.ArgumentAlternate, why})
 	}
 	for i := range builtinExchanges {
 		x := v.exchange[builtinExchanges[i].Name]
@@ -114,7 +115,7 @@ func (v *vhost) appendIgnored(list []IgnoredArgument) []IgnoredArgument {
 		}
 		for _, b := range fitting(x.to, list) {
 			binding := "binding to '" + x.Name + "'"
-			list = append(list, IgnoredArgument{v.named("exchange", b.Source), binding, onlyBroker(x.Name) + noMessage})
+			list = append(list, IgnoredArgument{v.Name, v.named("exchange", b.Source), binding, onlyBroker(x.Name) + noMessage})
 		}
 	}
 	return list

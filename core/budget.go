@@ -76,16 +76,15 @@ type Work struct {
 type Overrun struct {
 	Count uint64
 	Stamp int64  // time of the last occurrence, Unix ms
+	Vhost string // of the last occurrence
 	Text  string // the last occurrence's object, limit and remedy
 }
 
 // Work returns the machine's counts of work.
 func (m *View) Work() Work { return m.work }
 
-func (g *groupWide) noteOverrun(o *Overrun, text string) {
-	o.Count++
-	o.Stamp = g.header.Stamp
-	o.Text = text
+func (v *vhost) noteOverrun(o *Overrun, text string) {
+	*o = Overrun{o.Count + 1, v.header.Stamp, v.Name, text}
 }
 
 // sliceSpent reports whether work that can wait is to be left to a later entry.
@@ -182,8 +181,8 @@ func (g *groupWide) tooMuchRouting(v *vhost, exchange string) string {
 
 // holdBack records in the statistics that a dead letter or delayed message exceeded the work limit,
 // and will be retried.
-func (g *groupWide) holdBack(why string) {
-	g.noteOverrun(&g.work.Held, "a dead letter or delayed message is kept and will be tried again, because "+why)
+func (g *groupWide) holdBack(v *vhost, why string) {
+	v.noteOverrun(&g.work.Held, "a dead letter or delayed message is kept and will be tried again, because "+why)
 }
 
 // nextTry returns when to retry a message that exceeded the work limit. The delay grows with the

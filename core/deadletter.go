@@ -172,14 +172,14 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotation.Data) 
 	size := p.Size()
 	m.steps += size / 4
 	if !v.routed(&m.context, len(routes), size+said.Size()) || !v.keysFit(&m.context, key, routes) {
-		m.holdBack(m.tooMuchRouting(v, x.Exchange))
+		m.holdBack(v, m.tooMuchRouting(v, x.Exchange))
 		return needsBudget
 	}
 	if m.unread || (said == nil && (v.deduplicating(routes) > 0 || v.needsFields(routes))) {
 		return needsRead
 	}
 	if size > m.budget.sideRow && m.has(feature.WorkBudget) {
-		m.holdBack(fmt.Sprintf("its history of deaths in %s exceeds the limit of %d bytes: purge the queue",
+		m.holdBack(v, fmt.Sprintf("its history of deaths in %s exceeds the limit of %d bytes: purge the queue",
 			v.named("queue", x.From), m.budget.sideRow))
 		return needsBudget
 	}
@@ -388,7 +388,7 @@ func (v *vhost) limitSpread(cx *context, exchange string, routes []uint32, sprea
 	case int(spread)*n <= cx.budget.spread:
 		return routes, spread * uint32(n)
 	}
-	cx.noteOverrun(&cx.work.Dropped,
+	v.noteOverrun(&cx.work.Dropped,
 		fmt.Sprintf("copies of a dead letter were dropped at %s, because queues that dead-letter into each other "+
 			"would have multiplied it beyond the limit of %d copies: remove the loop from their bindings",
 			v.named("exchange", exchange), cx.budget.spread))

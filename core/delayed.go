@@ -219,7 +219,7 @@ func (x *delayed) due(m *Machine) {
 	v.router.Waited(false)
 	v.router.Screen(nil)
 	if !v.routed(&m.context, weighCopies(len(routes), m.keptDue(p)), 0) || !v.keysFit(&m.context, key, routes) {
-		m.holdBack(m.tooMuchRouting(v, x.Exchange))
+		m.holdBack(v, m.tooMuchRouting(v, x.Exchange))
 		x.Until = v.nextTry()
 		m.touch(x)
 		return

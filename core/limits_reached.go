@@ -26,7 +26,7 @@ type Limits struct {
 
 // noteLimit counts a limit that an object of the vhost has reached.
 func (v *vhost) noteLimit(o *Overrun, kind, name string) {
-	*o = Overrun{o.Count + 1, v.header.Stamp, fmt.Sprintf("%s '%s' in vhost '%s'", kind, name, v.Name)}
+	v.noteOverrun(o, fmt.Sprintf("%s '%s' in vhost '%s'", kind, name, v.Name))
 }
 
 // noteQueueLimit records that a queue has reached a limit. If the queue has been deleted, the
@@ -40,5 +40,5 @@ func (v *vhost) noteQueueLimit(o *Overrun, kind string, id uint32) {
 }
 
 func (v *vhost) noteVhostLimit(o *Overrun) {
-	*o = Overrun{o.Count + 1, v.header.Stamp, "vhost '" + v.Name + "'"}
+	v.noteOverrun(o, "vhost '"+v.Name+"'")
 }

@@ -14,7 +14,7 @@ func (x *tenant) reached(counter func(*core.Limits) *core.Overrun, count uint64,
 	x.t.Helper()
 	all := x.m.Work().Limits
 	got := counter(&all)
-	if got.Count != count || !strings.Contains(got.Text, subject) || (got.Stamp != 0) != (count > 0) {
+	if got.Count != count || !strings.Contains(got.Text, subject) || (got.Stamp != 0 && got.Vhost != "") != (count > 0) {
 		x.t.Errorf("counted %+v, want %d times for %q", *got, count, subject)
 	}
 	if *got = (core.Overrun{}); all != (core.Limits{}) || len(x.refusals) > 0 || x.m.Fingerprint() != x.m.Recompute() {

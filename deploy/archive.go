@@ -41,6 +41,7 @@ func (r *release) archive(b build) error {
 		for _, name := range []string{
 			program + ".yaml", program + ".service", "compose.yaml", "compose.standby.yaml", "compose.witness.yaml",
 			"compose.protocols.yaml", "compose.sidecar.yaml", "sidecar-pod.yaml", "sidecar.env", program + "-sidecar.service",
+			"prometheus.yml",
 		} {
 			entries = append(entries, entry{name: folder + "/" + name, path: "files/" + name, mode: 0o644})
 		}

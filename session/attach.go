@@ -343,8 +343,8 @@ func (b *Broker) cappedExpiry(a Attach, asked uint32) uint32 {
 		return asked
 	}
 	if _, bridge := a.Properties.Get("x-session-bridge"); !bridge && a.Part == nil {
-		limits.SessionExpiry.Report(b.o.Logger, fmt.Sprintf("a session of user '%s' in vhost '%s', which asked for %d s and got %d s",
-			a.User, a.Vhost, asked, limit))
+		limits.SessionExpiry.ReportIn(b.o.Logger, a.Vhost,
+			fmt.Sprintf("a session of user '%s' in vhost '%s', which asked for %d s and got %d s", a.User, a.Vhost, asked, limit))
 	}
 	return limit
 }

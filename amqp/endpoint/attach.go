@@ -128,6 +128,7 @@ func (c *Conn) Attach(a session.Attach, about Info) (Session, error) {
 		c.opts.subscribers.awaitInput(key)
 	}
 	c.readers.protocol = a.Protocol
+	c.readers.vhost = a.Vhost
 	if trace, vhost := c.opts.Streamed, a.Vhost; trace != nil {
 		c.readers.trace = func(stream string, m message.Numbered) *core.Step { return trace(vhost, stream, m) }
 	}

@@ -53,6 +53,7 @@ type Readers struct {
 	events   []session.Event
 	counts   *StreamCounts  // may be nil
 	protocol entry.Protocol // as in session.Attach
+	vhost    string
 
 	delivered atomic.Uint64 // messages, since the start
 
@@ -399,7 +400,7 @@ func (r *Readers) due(x *reader) int {
 func (r *Readers) reportLimit(x *reader) {
 	if time.Since(x.reported) >= time.Minute {
 		x.reported = time.Now()
-		limits.StreamUnsettled.Report(r.log, fmt.Sprintf("consumer '%s' of stream '%s'", x.name, x.stream))
+		limits.StreamUnsettled.ReportIn(r.log, r.vhost, fmt.Sprintf("consumer '%s' of stream '%s'", x.name, x.stream))
 	}
 }
 

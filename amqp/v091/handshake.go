@@ -287,7 +287,7 @@ func (r *receiver) open(m *wire.ConnectionOpen) *fault {
 	r.vhost = m.VirtualHost
 	r.intake.Open(r.vhost, r.user, s.Impersonates)
 	if r.client.omitted { // reported only after the attach, so that a refused client cannot cause a warning
-		limits.ClientProperties.Report(r.log, "a connection to vhost '"+m.VirtualHost+"'")
+		limits.ClientProperties.ReportIn(r.log, r.vhost, "a connection to vhost '"+m.VirtualHost+"'")
 	}
 	r.phase = running
 	ok := &wire.ConnectionOpenOk{}

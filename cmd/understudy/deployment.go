@@ -102,6 +102,7 @@ var nextSteps = []struct {
 	{takes(deployment.Start), "start what is marked start, as in docs/declared.md"},
 	{replacesWitness, "if automatic failover stays off, run the command that this names: understudy problems"},
 	{takes(deployment.Stop), "stop the nodes that are marked stop permanently, and run any command that this names: understudy problems"},
+	{replacesMonitoringPassword, "give the user prometheus the new password in the directory prometheus, as in docs/declared.md"},
 	{removesHost, "rotate the secrets and the password of admin, which the removed hosts have, as in docs/declared.md"},
 	{removesHost, "if all nodes are empty, they wait until you list the removed hosts in lost"},
 }
@@ -115,6 +116,10 @@ func removesHost(c deployment.Change) bool {
 }
 
 func replacesWitness(c deployment.Change) bool { return slices.Contains(c.Names, "witness") }
+
+func replacesMonitoringPassword(c deployment.Change) bool {
+	return slices.Contains(c.Names, deployment.MonitoringPassword)
+}
 
 func printDeployment(out io.Writer, r deployment.Result) error {
 	next := []string{"install them, as in docs/declared.md, or docs/install.md for Kubernetes"}

@@ -76,6 +76,7 @@ metricsOnClientService: false
 # Objects for the Prometheus operator. Also allow its namespace in networkPolicy.metricsFrom.
 monitoring:
   serviceMonitor: false
+  loginSecret: "" # for the vhosts' metrics: an existing Secret with the username and password of a user tagged monitoring
   rules: false # the alerts; one release for each Prometheus is enough
   labels: {} # those by which your Prometheus selects these objects
 

@@ -149,9 +149,16 @@ const message = "a limit is reached"
 
 // Report logs that the limit was reached. subject names the queue, session or other object
 // concerned. log may be nil.
-func (l *Limit) Report(log *slog.Logger, subject string) {
+func (l *Limit) Report(log *slog.Logger, subject string) { l.ReportIn(log, "", subject) }
+
+// ReportIn is Report for a limit that concerns only one vhost, unless that is "".
+func (l *Limit) ReportIn(log *slog.Logger, vhost, subject string) {
+	args := []any{"limit", l, "subject", subject, "effect", l.Effect}
+	if vhost != "" {
+		args = append(args, "vhost", vhost)
+	}
 	if log != nil {
-		log.Warn(message, "limit", l, "subject", subject, "effect", l.Effect)
+		log.Warn(message, args...)
 	}
 }
 

@@ -14,17 +14,17 @@ func TestEveryReportIsCountedAndFewAreLogged(t *testing.T) {
 		var tally Tally
 		log := tally.Recording(slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: level})))
 		Holds.Report(log, "first")
-		Holds.Report(log.With("group", 1).WithGroup("link"), "second")
+		Holds.ReportIn(log.With("group", 1).WithGroup("link"), "v", "second")
 		Logins.Report(log, "third")
 		log.Warn("something else", "limit", Traces)
 		got := tally.Reached()
-		if s := got[Holds]; len(got) != 2 || s.Count != 2 || s.Subject != "second" || s.Last.IsZero() {
+		if s := got[Holds]; len(got) != 2 || s.Count != 2 || s.Subject != "second" || s.Vhost != "v" || s.Last.IsZero() {
 			t.Errorf("level %v: the tally has %+v", level, got)
 		}
 		if strings.Count(text.String(), "\n") != lines {
 			t.Errorf("level %v: the log has %q, want %d lines", level, text.String(), lines)
 		}
-		if !tally.add(Holds, "later", got[Holds].Last.Add(logEvery)) {
+		if !tally.add(Holds, "", "later", got[Holds].Last.Add(logEvery)) {
 			t.Error("a later report is not logged")
 		}
 	}

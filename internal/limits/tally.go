@@ -16,6 +16,7 @@ type Summary struct {
 	Count   uint64
 	Last    time.Time
 	Subject string // the object that last reached the limit
+	Vhost   string // of that object, if the limit concerns no other vhost
 	logged  time.Time
 }
 
@@ -40,7 +41,7 @@ func (t *Tally) Reached() map[*Limit]Summary {
 }
 
 // add counts a report, and reports whether it is to be logged.
-func (t *Tally) add(l *Limit, subject string, at time.Time) bool {
+func (t *Tally) add(l *Limit, vhost, subject string, at time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.reached == nil {
@@ -51,7 +52,7 @@ func (t *Tally) add(l *Limit, subject string, at time.Time) bool {
 	if due {
 		s.logged = at
 	}
-	t.reached[l] = Summary{s.Count + 1, at, subject, s.logged}
+	t.reached[l] = Summary{s.Count + 1, at, subject, vhost, s.logged}
 	return due
 }
 
@@ -67,7 +68,7 @@ func (h handler) Enabled(ctx context.Context, level slog.Level) bool {
 
 // Handle implements slog.Handler.
 func (h handler) Handle(ctx context.Context, r slog.Record) error {
-	if l, subject := reported(r); (l != nil && !h.tally.add(l, subject, r.Time)) || !h.next.Enabled(ctx, r.Level) {
+	if l, vhost, subject := reported(r); (l != nil && !h.tally.add(l, vhost, subject, r.Time)) || !h.next.Enabled(ctx, r.Level) {
 		return nil
 	}
 	return h.next.Handle(ctx, r)
@@ -75,19 +76,21 @@ func (h handler) Handle(ctx context.Context, r slog.Record) error {
 
 // reported returns the limit and the affected object from a log record that Limit.Report wrote, or
 // nil for any other record.
-func reported(r slog.Record) (l *Limit, subject string) {
+func reported(r slog.Record) (l *Limit, vhost, subject string) {
 	if r.Message != message {
-		return nil, ""
+		return nil, "", ""
 	}
 	for a := range r.Attrs {
 		switch a.Key {
 		case "limit":
 			l, _ = a.Value.Any().(*Limit)
+		case "vhost":
+			vhost = a.Value.String()
 		case "subject":
 			subject = a.Value.String()
 		}
 	}
-	return l, subject
+	return l, vhost, subject
 }
 
 // WithAttrs implements slog.Handler.

@@ -179,7 +179,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 var _ http.Handler = (*Handler)(nil)
 
 // Plain returns the handler for the metrics port, which has no TLS and no authentication. It serves
-// /health and all metrics.
+// /health and the metrics that RabbitMQ serves there.
 func (h *Handler) Plain() http.Handler {
 	routes := append(h.watchRoutes(), route{"GET", "/metrics/per-object", h.o.Metrics.ServeHTTP},
 		route{"GET", "/metrics/detailed", h.o.Metrics.ServeHTTP}, route{"GET", "/metrics/memory-breakdown", h.o.Metrics.ServeHTTP})
@@ -261,6 +261,7 @@ func (h *Handler) stateRoutes() router {
 		{"GET", "/api/audit", h.administrators(h.audit)},
 		{"GET", "/metrics/per-object", h.monitors(h.o.Metrics.ServeHTTP)}, // needs a login: unlike /metrics, it names queues
 		{"GET", "/metrics/detailed", h.monitors(h.o.Metrics.ServeHTTP)},
+		{"GET", "/metrics/vhosts", h.monitors(h.o.Metrics.ServeHTTP)},
 		{"GET", "/metrics/memory-breakdown", h.monitors(h.o.Metrics.ServeHTTP)},
 	}
 }

@@ -24,6 +24,7 @@ var purposes = map[string]string{
 	"/metrics":                          "[metrics](#metrics) for Prometheus",
 	"/metrics/per-object":               "metrics for each queue, channel and connection",
 	"/metrics/detailed":                 "per-object metrics, selected by `?family=`, `?vhost=` and `?queue=PATTERN`",
+	"/metrics/vhosts":                   "each vhost's use, limits and problems; only on the admin port",
 	"/metrics/memory-breakdown":         "the node's memory use, as one series",
 	"/api/cluster":                      "the cluster's id and members, and this node's version and readiness",
 	"/api/cluster/members":              "lists the nodes; `POST {\"id\",\"address\",\"role\"}` adds a node as a learner, which does not vote yet",

@@ -69,16 +69,14 @@ func (h *Handler) whileActive(check http.HandlerFunc) http.HandlerFunc {
 // only problem ids.
 func (h *Handler) clusterHealth(w http.ResponseWriter, _ *http.Request) {
 	s := h.o.Health.Assess()
-	ofCluster := func(p api.Problem) bool { return p.Vhost == "" }
-	onlyVhosts := len(s.Problems) > 0 && len(s.Unknown) == 0 && !slices.ContainsFunc(s.Problems, ofCluster)
-	if s.Verdict == api.VerdictOK || onlyVhosts {
+	reason := s.ClusterVerdict()
+	if reason == api.VerdictOK {
 		healthy(w)
 		return
 	}
-	reason := s.Verdict
-	if len(s.Problems) > 0 {
+	if problems := s.ClusterProblems(); len(problems) > 0 {
 		var ids []string
-		for _, p := range api.PublicProblems(s.Problems) {
+		for _, p := range api.PublicProblems(problems) {
 			ids = append(ids, p.ID)
 		}
 		slices.Sort(ids)

@@ -1,5 +1,7 @@
 package api
 
+import "slices"
+
 // Problem is one row of /api/problems.
 type Problem struct {
 	ID       string   `json:"id"`       // one of the ids below; the manual has a heading for each
@@ -61,6 +63,24 @@ const (
 
 // ProblemSecurity is no problem of its own. On the routes without a login, it stands for all that would guide an attacker.
 const ProblemSecurity = "security"
+
+// ClusterProblems returns the problems of a status that concern more than one vhost.
+func (s *Status) ClusterProblems() []Problem {
+	return slices.DeleteFunc(slices.Clone(s.Problems), func(p Problem) bool { return p.Vhost != "" })
+}
+
+// ClusterVerdict returns the verdict without the problems of single vhosts.
+func (s *Status) ClusterVerdict() string {
+	switch own := s.ClusterProblems(); {
+	case len(own) == len(s.Problems):
+		return s.Verdict
+	case len(own) > 0:
+		return own[0].Severity
+	case len(s.Unknown) > 0:
+		return VerdictUnknown
+	}
+	return VerdictOK
+}
 
 // PublicProblems returns the ids, severities and nodes of problems, as a caller without a login may see them.
 func PublicProblems(problems []Problem) (public []Problem) {

@@ -21,6 +21,6 @@ func reportPrefetch(log *slog.Logger, b Bridge) {
 		value, _ = json.Marshal(l.Definition)
 	}
 	if x, err := read(value); err == nil && x.number(0, "src-prefetch-count", "prefetch-count") > prefetchMax {
-		limits.BridgePrefetch.Report(log, b.title())
+		limits.BridgePrefetch.ReportIn(log, b.Vhost, b.title())
 	}
 }

@@ -40,6 +40,7 @@ func (n *Node) serveAdmin() error {
 	metrics.Handle("/metrics", n.metrics.Handler(n.tracer != nil))
 	metrics.Handle("/metrics/per-object", n.metrics.PerObject(m.Objects()))
 	metrics.Handle("/metrics/detailed", n.metrics.Detailed(m.Objects()))
+	metrics.Handle("/metrics/vhosts", n.metrics.Vhosts(m.VhostMetrics))
 	metrics.Handle("/metrics/memory-breakdown", n.metrics.MemoryBreakdown())
 	page := admin.New(admin.Options{
 		QueueType:   n.cfg.DefaultQueueType,

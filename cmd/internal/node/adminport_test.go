@@ -110,6 +110,7 @@ func TestThePortForMetricsIsPlainAndShowsThemAndHealthAlone(t *testing.T) {
 		"/health/ready":       200,
 		"/health/may-stop":    200,
 		"/":                   404,
+		"/metrics/vhosts":     404,
 		"/api/login":          404,
 		"/api/overview":       404,
 		"/api/whoami":         404,

@@ -23,6 +23,10 @@ spec:
             matchLabels: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}}
     - ports: [{port: 15692}]
       from: {{ toJson (prepend ($policy.metricsFrom | default list) (dict "podSelector" dict)) }}
+    {{- if (.Values.monitoring | default dict).loginSecret }}
+    - ports: [{port: 15672}] # for /metrics/vhosts
+      from: {{ toJson ($policy.metricsFrom | default (list (dict "podSelector" dict))) }}
+    {{- end }}
     - ports: [{port: 5671}, {port: 5672}, {port: 7500}, {port: 15672}{{ range include "understudy.protocolPorts" . | fromYaml }}, {port: {{ int . }}}{{ end }}{{ range $policy.extraPorts }}, {port: {{ int . }}}{{ end }}]
       from: {{ toJson ($policy.clientsFrom | default $nearby) }}
 {{- end }}

@@ -276,6 +276,9 @@ spec:
   ports:
     - {name: peer, port: 7400}
     - {name: metrics, port: 15692}
+    {{- if (.Values.monitoring | default dict).loginSecret }}
+    - {name: vhost-metrics, port: 15672} # not admin, or the ServiceMonitor would also select the site's Services
+    {{- end }}
 {{- if include "understudy.joinsAtPeerPort" . }}
 ---
 # The ready nodes, for a node that joins.

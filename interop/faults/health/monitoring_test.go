@@ -64,6 +64,7 @@ func TestEveryMetricLabelAndProblemOfTheRulesAndTheDashboardExists(t *testing.T)
 	selector := regexp.MustCompile(`((?:understudy|rabbitmq)_\w+)(?:\{([^}]*)\})?`)
 	matcher := regexp.MustCompile(`(\w+)(?:=|=~|!~)"([^"]*)"`)
 	series := regexp.MustCompile(`_(bucket|sum|count)$`) // of a histogram
+	ofTargets := []string{"instance", "broker", "site"}
 	found := selector.FindAllStringSubmatch(strings.Join(slices.Concat(ruleQueries(t), dashboardQueries(t)), "\n"), -1)
 	if len(found) < 30 {
 		t.Fatalf("only %d metrics were found", len(found))
@@ -77,7 +78,7 @@ func TestEveryMetricLabelAndProblemOfTheRulesAndTheDashboardExists(t *testing.T)
 			t.Errorf("there is no metric %s", m[1])
 		}
 		for _, label := range matcher.FindAllStringSubmatch(m[2], -1) {
-			if label[1] != "instance" && !strings.Contains(metrics, name+"label "+label[1]+"\n") {
+			if !slices.Contains(ofTargets, label[1]) && !strings.Contains(metrics, name+"label "+label[1]+"\n") {
 				t.Errorf("%s has no label %s", m[1], label[1])
 			}
 			for value := range strings.SplitSeq(label[2], "|") {

@@ -10,7 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -36,7 +36,12 @@ func startPrometheus(t *testing.T, r *rig) *prometheus {
 	config := write(t, filepath.Join(dir, "prometheus.yaml"), fmt.Sprintf(`
 global: {scrape_interval: 2s, evaluation_interval: 2s}
 rule_files: [%q]
-scrape_configs: [{job_name: understudy, file_sd_configs: [{files: [%q]}]}]`, rules, p.targets))
+scrape_configs:
+  - {job_name: understudy, file_sd_configs: &nodes [{files: [%q]}]}
+  - job_name: vhosts
+    metrics_path: /metrics/vhosts
+    basic_auth: {username: guest, password: guest}
+    file_sd_configs: *nodes`, rules, p.targets))
 	cmd := exec.Command("prometheus", "--config.file", config, "--storage.tsdb.path", filepath.Join(dir, "data"),
 		"--web.listen-address", p.address, "--log.level", "error")
 	cmd.Stderr = os.Stderr
@@ -50,11 +55,13 @@ scrape_configs: [{job_name: understudy, file_sd_configs: [{files: [%q]}]}]`, rul
 
 // scrape makes the nodes that run now the targets.
 func (p *prometheus) scrape(t *testing.T, r *rig) {
-	var targets []string
-	for _, n := range slices.Concat(live(r.primary), live(r.standby)) {
-		targets = append(targets, n.Admin)
+	targets := []any{}
+	for site, cluster := range map[string]*harness.Cluster{"east": r.primary, "west": r.standby} {
+		for _, n := range live(cluster) {
+			targets = append(targets, map[string]any{"targets": []string{n.Admin}, "labels": map[string]string{"site": site}})
+		}
 	}
-	text, err := json.Marshal([]any{map[string]any{"targets": targets}})
+	text, err := json.Marshal(targets)
 	must(t, err)
 	write(t, p.targets, string(text))
 }
@@ -121,13 +128,15 @@ func healthyPair(t *testing.T, r *rig) (expectation, func()) {
 		})
 		must(t, err)
 		defer clients.Stop()
-		p.await(t, `min(count_over_time(understudy_health[10m])) >= 35 and count(up == 1) == 6`, true)
+		p.await(t, `min(count_over_time(understudy_health[10m])) >= 35 and count(up == 1) == 12`, true)
 		if series, err := p.query(t.Context(), `count_over_time(ALERTS{alertstate="firing"}[10m])`); err != nil || len(series) > 0 {
 			t.Errorf("alerts on a healthy pair: %v, %v", series, err)
 		}
-		variables := strings.NewReplacer(`="$cluster"`, `=~".+"`, "$instance", ".+", "$__rate_interval", "1m")
+		// This pair has none of these. The test of the declared deployment queries their panels.
+		absent := regexp.MustCompile(`_problem|_protected|_witness_|_backup_|_sidecar_|_vhost_limit`)
+		variables := strings.NewReplacer("$broker", ".*", "$site", ".+", "$vhost", ".+", "$instance", ".+", "$__rate_interval", "1m")
 		for _, expr := range dashboardQueries(t) {
-			p.await(t, variables.Replace(expr), !strings.Contains(expr, "understudy_problem"))
+			p.await(t, variables.Replace(expr), !absent.MatchString(expr))
 		}
 	}
 	return green, func() {}

@@ -3,6 +3,7 @@
 package compose
 
 import (
+	"fmt"
 	"maps"
 	"os"
 	"reflect"
@@ -144,5 +145,28 @@ func TestThePrometheusOperatorGetsTheNodesAndTheShippedAlerts(t *testing.T) {
 	selected := field(all["ServiceMonitor/mq"], "spec selector matchLabels")
 	if selected == nil || !reflect.DeepEqual(selected, field(all["Service/mq-nodes"], "metadata labels")) {
 		t.Errorf("the ServiceMonitor selects %v", selected)
+	}
+}
+
+func TestThePrometheusOperatorGetsTheSiteAndLogsInForTheVhosts(t *testing.T) {
+	monitoring := object{"serviceMonitor": true, "loginSecret": "watcher"}
+	all := manifests(t, needed(object{"monitoring": monitoring, "siteName": "east", "tls": object{"adminSecret": "web"}}))
+	endpoints, _ := field(all["ServiceMonitor/mq"], "spec endpoints").([]any)
+	if len(endpoints) != 2 {
+		t.Fatalf("the endpoints are %v", endpoints)
+	}
+	ports := fmt.Sprint(field(all["Service/mq-nodes"], "spec ports"))
+	for _, e := range endpoints {
+		hasSite := strings.Contains(fmt.Sprint(e), "replacement:east targetLabel:site")
+		if !hasSite || !strings.Contains(ports, fmt.Sprint("name:", field(e, "port"))) {
+			t.Errorf("the endpoint is %v, and the ports are %s", e, ports)
+		}
+	}
+	for path, want := range map[string]string{
+		"path": "/metrics/vhosts", "scheme": "https", "basicAuth password name": "watcher", "tlsConfig ca secret name": "web",
+	} {
+		if got := field(endpoints[1], path); got != want {
+			t.Errorf("%s is %v, want %s", path, got, want)
+		}
 	}
 }

@@ -2,11 +2,13 @@ package manual
 
 import (
 	"context"
+	"encoding/json"
 	"encoding/pem"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -26,7 +28,7 @@ const (
 	httpClients  = "declared#terraform-and-other-http-clients"
 )
 
-func TestADeclaredPairTakesThreeCommandsOnEachHostAndSixOthers(t *testing.T) {
+func TestADeclaredPairTakesThreeCommandsOnEachHostAndSevenOthers(t *testing.T) {
 	all, err := pages()
 	must(t, err)
 	hosts := &sites{roles: roles{primary: firstSite, standby: secondSite}}
@@ -43,7 +45,7 @@ func TestADeclaredPairTakesThreeCommandsOnEachHostAndSixOthers(t *testing.T) {
 		}
 	}
 	for host, n := range commands {
-		if n > 6 || (n > 3 && host != localhost) {
+		if n > 7 || (n > 3 && host != localhost) {
 			t.Errorf("%s takes %d commands", host, n)
 		}
 	}
@@ -76,7 +78,7 @@ func TestADeclaredPairKeepsAConfirmedMessageThroughTheLossOfItsPrimary(t *testin
 	t.Parallel()
 	d := deploy(t)
 	steps := stepsOf(d.pages, declaredPair)
-	distribute, startNodes, check := steps[1].block, steps[2].block, steps[len(steps)-1].block
+	distribute, startNodes, check := steps[1].block, steps[2].block, steps[5].block
 	d.awaitMonitoring()
 	ch := d.connect("admin:"+d.password, 2*harness.Timeout)
 	d.rotateSecrets()
@@ -84,6 +86,7 @@ func TestADeclaredPairKeepsAConfirmedMessageThroughTheLossOfItsPrimary(t *testin
 	putQueue("orders")
 
 	d.publish(ch, "before")
+	d.awaitDashboard()
 	if strings.HasPrefix(d.run("understudy health active --admin-url https://10.0.1.1:15672 || true", localhost), "ok") {
 		d.exchangeSites() // a busy host has caused a failover
 	}
@@ -94,6 +97,9 @@ func TestADeclaredPairKeepsAConfirmedMessageThroughTheLossOfItsPrimary(t *testin
 			t.Fatalf("got the message %q (error: %v), want %q", got.Body, err, want)
 		}
 	}
+
+	survivor := map[string]string{firstSite: "west", secondSite: "east"}[d.primary]
+	d.awaitQuery(fmt.Sprintf(`understudy_vhost_queues{vhost="/", site=%q} == 1`, survivor))
 
 	// The same files make the lost site the standby, which HTTP clients must avoid although it is listed first.
 	d.take(distribute)
@@ -184,12 +190,12 @@ func (d *declared) takeOn(hosts []string, b *block) {
 }
 
 // awaitHTTP repeats a request until it succeeds, and its response has a text.
-func (d *declared) awaitHTTP(method, url, body, want string) {
+func (d *declared) awaitHTTP(method, target, body, want string) {
 	d.t.Helper()
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	harness.Eventually(d.t, func(ctx context.Context) error {
 		time.Sleep(pollInterval)
-		r, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
+		r, err := http.NewRequestWithContext(ctx, method, target, strings.NewReader(body))
 		if err != nil {
 			return err
 		}
@@ -201,18 +207,49 @@ func (d *declared) awaitHTTP(method, url, body, want string) {
 		defer response.Body.Close()
 		text, err := io.ReadAll(response.Body)
 		if err == nil && (response.StatusCode/100 != 2 || !strings.Contains(string(text), want)) {
-			return fmt.Errorf("%s %s: %s: %s", method, url, response.Status, text)
+			return fmt.Errorf("%s %s: %s: %s", method, target, response.Status, text)
 		}
 		return err
 	})
 }
 
-// awaitMonitoring waits until Prometheus has the alerts, and scrapes six nodes and the sidecar.
+// awaitMonitoring waits until Prometheus has the alerts, and scrapes the sidecar, and six nodes in two jobs.
 func (d *declared) awaitMonitoring() {
 	d.t.Helper()
-	api := d.localize("http://10.0.3.2:9090/api/v1/", localhost)
-	d.awaitHTTP(http.MethodGet, api+"rules", "", "UnderstudyDown")
-	d.awaitHTTP(http.MethodGet, api+"query?query=sum(up)", "", `,"7"]`)
+	d.awaitHTTP(http.MethodGet, d.localize(prometheusAPI, localhost)+"rules", "", "UnderstudyDown")
+	d.awaitQuery(`sum(up) == 13 and sum(up{site="east"}) == 6 and sum(up{site="west"}) == 6`)
+}
+
+const prometheusAPI = "http://10.0.3.2:9090/api/v1/"
+
+// awaitQuery waits until Prometheus has a result for a query.
+func (d *declared) awaitQuery(expr string) {
+	d.t.Helper()
+	d.awaitHTTP(http.MethodGet, d.localize(prometheusAPI, localhost)+"query?query="+url.QueryEscape(expr), "", `"value"`)
+}
+
+// awaitDashboard waits until the first row of the dashboard has data, and so have the panels of a vhost's size and problems.
+func (d *declared) awaitDashboard() {
+	d.t.Helper()
+	d.run("understudy vhosts limits set / max-bytes 1GiB && understudy queues pause orders", localhost)
+	text, err := os.ReadFile("../../../deploy/monitoring/dashboard.json")
+	must(d.t, err)
+	var dashboard struct {
+		Panels []struct {
+			Title   string
+			GridPos struct{ Y int }
+			Targets []struct{ Expr string }
+		}
+	}
+	must(d.t, json.Unmarshal(text, &dashboard))
+	for _, p := range dashboard.Panels {
+		for _, target := range p.Targets {
+			if p.GridPos.Y == 1 || p.Title == "Stored bytes" || p.Title == "Problems of vhosts" {
+				d.awaitQuery(strings.NewReplacer("$broker", ".*", "$vhost", "/").Replace(target.Expr))
+			}
+		}
+	}
+	d.run("understudy queues resume orders", localhost)
 }
 
 // startBalancer follows the section for HTTP clients. The function that it returns declares a queue as

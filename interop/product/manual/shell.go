@@ -108,6 +108,7 @@ func (s *shell) localize(text, host string) string {
 		"/etc/understudy", filepath.Join(s.dir, host, "etc"), "/var/lib/understudy", filepath.Join(s.dir, host, "var"),
 		"/etc/prometheus", filepath.Join(s.dir, host, "etc"),
 		"/mnt/backups", filepath.Join(s.dir, "backups"), " -o understudy", "", " -g understudy", "", "10.0.", "127.0.",
+		" -g prometheus", "",
 	).Replace(text)
 	text = regexp.MustCompile(` (:\d{4})`).ReplaceAllString(text, " "+host+"$1")
 	return portNumber.ReplaceAllStringFunc(text, func(port string) string {

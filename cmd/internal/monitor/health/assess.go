@@ -107,9 +107,9 @@ func find(f *Facts) (list []api.Problem) {
 }
 
 // key identifies a finding over time and across nodes.
-type key struct{ id, about, node string }
+type key struct{ id, vhost, about, node string }
 
-func keyOf(p *api.Problem) key { return key{p.ID, p.About, p.Node} }
+func keyOf(p *api.Problem) key { return key{p.ID, p.Vhost, p.About, p.Node} }
 
 // causeOf returns the key that the findings of one cause share, on whichever node.
 func causeOf(p *api.Problem) key {
@@ -211,7 +211,7 @@ func worstFirst(a, b api.Problem) int {
 		return 0
 	}
 	return cmp.Or(strings.Compare(a.Severity, b.Severity), late(a)-late(b), cmp.Compare(a.Since, b.Since),
-		strings.Compare(a.ID, b.ID), byNumber(a.Node, b.Node), strings.Compare(a.About, b.About))
+		strings.Compare(a.ID, b.ID), byNumber(a.Node, b.Node), strings.Compare(a.About, b.About), strings.Compare(a.Vhost, b.Vhost))
 }
 
 // unknowns lists why the absence of problems would not prove that all is well.

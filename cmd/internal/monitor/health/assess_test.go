@@ -87,7 +87,7 @@ func fenced(f *Facts) {
 }
 
 func shovelDown(f *Facts) {
-	f.Bridges = []bridge.Status{{Name: "s", State: bridge.Retrying, Reason: "no route to it"}, {Name: "t", State: "running"}}
+	f.Bridges = []bridge.Status{{Vhost: "/", Name: "s", State: bridge.Retrying, Reason: "no route to it"}, {Name: "t", State: "running"}}
 }
 
 func certificate(left time.Duration, err string) func(*Facts) {
@@ -253,7 +253,7 @@ var states = append(placementStates, []state{
 	{"cluster-time", "1h0m0s ahead", changes{func(f *Facts) { f.Clocks = Clocks{map[uint64]time.Duration{1: 0, 2: 0}, time.Hour} }}},
 	{"peer-address", "--peer 10.0.0.1:1", changes{func(f *Facts) { f.Members[0].Address, f.Port.Listen = "10.0.0.1:1", "10.0.0.1:2" }}},
 	{"work-limit", "held back", changes{func(f *Facts) {
-		f.Work = map[uint64]core.Work{1: {Held: core.Overrun{Count: 1, Stamp: start.UnixMilli()}}}
+		f.Work = map[uint64]core.Work{1: {Held: core.Overrun{Count: 1, Stamp: start.UnixMilli(), Vhost: "/"}}}
 	}}},
 	{"short-ttl", "queue 'q' in vhost '/'", changes{func(f *Facts) {
 		f.ShortExpiries = []core.ShortExpiry{
@@ -265,10 +265,12 @@ var states = append(placementStates, []state{
 	{"redelivery-loop", "Set quorum-nack-counts", changes{loop(core.Loop{Quorum: true, Limited: true})}},
 	{"redelivery-loop", "policy with delivery-limit", changes{loop(core.Loop{Quorum: true}), on(2, loop(core.Loop{Quorum: true}))}},
 	{"session-conflict", "Connection 'a' has it, and connection 'b'", changes{func(f *Facts) {
-		f.Conflicts = []core.SessionConflict{{Holder: "a", Rival: "b", Until: start.Add(time.Hour).UnixMilli()}, {User: "ended"}}
+		f.Conflicts = []core.SessionConflict{
+			{Vhost: "/", Holder: "a", Rival: "b", Until: start.Add(time.Hour).UnixMilli()}, {User: "ended"},
+		}
 	}}},
 	{"argument-ignored", "x-y of queue 'q'", changes{func(f *Facts) {
-		f.Ignored = []core.IgnoredArgument{{Object: "queue 'q'", What: "x-y", Why: "it is odd"}}
+		f.Ignored = []core.IgnoredArgument{{Vhost: "/", Object: "queue 'q'", What: "x-y", Why: "it is odd"}}
 	}}},
 	{"limit-reached", "for x", changes{func(f *Facts) {
 		f.Limits = map[*limits.Limit]limits.Summary{limits.Holds: {Count: 1, Last: start, Subject: "x"}}
@@ -295,15 +297,17 @@ var states = append(placementStates, []state{
 	{"not-encrypted", "--encrypt-to", changes{encrypted, func(f *Facts) { f.Link.PlainReaders = []string{"backup-b"} }}},
 	{"encryption-key", "no such file", changes{on(2, func(f *Facts) { f.KeyError = "no such file" })}},
 	{"bridge-down", "no route to it", changes{on(2, shovelDown)}},
-	{"bridge-waiting", "full", changes{func(f *Facts) { f.Bridges = []bridge.Status{{State: bridge.Waiting, Reason: "full"}} }}},
+	{"bridge-waiting", "full", changes{func(f *Facts) {
+		f.Bridges = []bridge.Status{{Vhost: "/", State: bridge.Waiting, Reason: "full"}}
+	}}},
 	{"migration-stranded", "(7)", changes{func(f *Facts) {
-		f.Bridges = []bridge.Status{{Migration: &api.Migration{Queues: []api.MigratingQueue{{Name: "jobs", Stranded: 7}}}}}
+		f.Bridges = []bridge.Status{{Vhost: "/", Migration: &api.Migration{Queues: []api.MigratingQueue{{Name: "jobs", Stranded: 7}}}}}
 	}}},
 	{"migration-blocker", "may not write", changes{func(f *Facts) {
-		f.Bridges = []bridge.Status{{Migration: &api.Migration{Blockers: []string{"a user may not write"}}}}
+		f.Bridges = []bridge.Status{{Vhost: "/", Migration: &api.Migration{Blockers: []string{"a user may not write"}}}}
 	}}},
 	{"bridge-set-aside", "(2)", changes{func(f *Facts) {
-		f.Bridges = make([]bridge.Status, 1)
+		f.Bridges = []bridge.Status{{Vhost: "/"}}
 		f.Bridges[0].Aside.Messages = 2
 	}}},
 	{"backup-stale", "standby forget backup-b", changes{backup(20), func(f *Facts) {
@@ -377,7 +381,9 @@ var states = append(placementStates, []state{
 	}}},
 	{"rabbitmq-config", "Apply the remedies. Then", changes{func(f *Facts) { f.Unhonoured = []Unhonoured{{Text: "it is ignored"}} }}},
 	{"vhost-full", "it is full", changes{func(f *Facts) {
-		f.Budgets = []api.Problem{{ID: api.ProblemVhostFull, Severity: api.Warning, What: "Shop", Why: "it is full", Remedy: "Consume."}}
+		f.Budgets = []api.Problem{
+			{ID: api.ProblemVhostFull, Severity: api.Warning, Vhost: "/", What: "Shop", Why: "it is full", Remedy: "Consume."},
+		}
 	}}},
 	{"second-cluster!", "node at b:1 has", changes{func(f *Facts) { f.Claimant, f.Incomplete = "b:1", "it is called" }}},
 	{"node-alone!", "because it has no peers", changes{func(f *Facts) { f.Incomplete = "it has no peers" }}},
@@ -424,6 +430,39 @@ func TestEachProblemIsDetected(t *testing.T) {
 	for id := range kinds {
 		if !seen[id] {
 			t.Errorf("no state has the problem %s", id)
+		}
+	}
+}
+
+func TestOnlyTheProblemsOfOneVhostLeaveTheClusterHealthy(t *testing.T) {
+	ofVhost := []string{
+		api.ProblemQueuePaused, api.ProblemRedelivery, api.ProblemLettersWait, api.ProblemVhostFull, api.ProblemShortTTL,
+		api.ProblemSharedID, api.ProblemIgnored, api.ProblemWorkLimit, api.ProblemBridge, api.ProblemBridgeWaits, api.ProblemSetAside,
+		api.ProblemStranded, api.ProblemMigrationHarms,
+	}
+	for _, c := range states {
+		v := after(10*time.Second, changed(healthy(), c.changes))
+		if passes := v.ClusterVerdict() == api.VerdictOK; passes != slices.Contains(ofVhost, c.want) {
+			t.Errorf("%s: the cluster's verdict is %s", c.want, v.ClusterVerdict())
+		}
+	}
+	reach := core.Overrun{Count: 1, Stamp: start.UnixMilli(), Vhost: "/"}
+	for name, c := range map[string]struct {
+		change func(*Facts)
+		want   string
+	}{
+		"a vhost's limit": {func(f *Facts) { f.Work = map[uint64]core.Work{1: {Limits: core.Limits{Retained: reach}}} }, api.VerdictOK},
+		"a group's limit": {func(f *Facts) { f.Work = map[uint64]core.Work{1: {Limits: core.Limits{GroupIDs: reach}}} }, api.Warning},
+		"a client's limit": {func(f *Facts) {
+			f.Limits = map[*limits.Limit]limits.Summary{limits.SessionExpiry: {Count: 1, Last: start, Vhost: "/"}}
+		}, api.VerdictOK},
+		"a paused queue and a lost question": {func(f *Facts) {
+			f.Paused = []core.PausedQueue{{Vhost: "/"}}
+			f.Members[1].Failed = true
+		}, api.VerdictUnknown},
+	} {
+		if v := after(time.Minute, changed(healthy(), changes{c.change})); v.Verdict != api.Warning || v.ClusterVerdict() != c.want {
+			t.Errorf("%s: the verdict is %s, and the cluster's %s, want %s", name, v.Verdict, v.ClusterVerdict(), c.want)
 		}
 	}
 }

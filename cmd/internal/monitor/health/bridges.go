@@ -28,7 +28,7 @@ func failingBridges(f *Facts) (found []api.Problem) {
 				return
 			}
 			found = append(found, api.Problem{
-				ID: id, Severity: api.Warning, Node: f.name(), About: s.Component + " " + s.Vhost + "/" + s.Name,
+				ID: id, Severity: api.Warning, Node: f.name(), Vhost: s.Vhost, About: s.Component + " " + s.Vhost + "/" + s.Name,
 				What: fmt.Sprintf("The %s '%s' of vhost '%s' %s", s.Component, s.Name, s.Vhost, what), Why: why, Remedy: remedy,
 			})
 		}

@@ -19,7 +19,7 @@ func shortTTLs(f *Facts) (found []api.Problem) {
 		}
 		queue := fmt.Sprintf("queue '%s' in vhost '%s'", x.Queue, x.Vhost)
 		found = append(found, api.Problem{
-			ID: api.ProblemShortTTL, Severity: api.Warning, About: queue,
+			ID: api.ProblemShortTTL, Severity: api.Warning, Vhost: x.Vhost, About: queue,
 			What: "Messages of " + queue + " expire before they can reach a consumer in another fragment",
 			Why: "Their TTL, from x-message-ttl, a policy or their expiration, is less than a second. " +
 				"A message can need that long to move to another fragment, even if a consumer there is idle.",

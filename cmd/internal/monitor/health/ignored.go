@@ -14,7 +14,7 @@ func ignoredArguments(f *Facts) (found []api.Problem) {
 	}
 	for _, x := range f.Ignored {
 		found = append(found, api.Problem{
-			ID: api.ProblemIgnored, Severity: api.Warning, About: x.Object,
+			ID: api.ProblemIgnored, Severity: api.Warning, Vhost: x.Vhost, About: x.Object,
 			What:   fmt.Sprintf("The %s of %s has no effect", x.What, x.Object),
 			Why:    "It is ignored, because " + x.Why + ".",
 			Remedy: "Correct the application or the policy. To change an argument, delete the object and declare it again.",

@@ -2,7 +2,6 @@ package health
 
 import (
 	"fmt"
-	"maps"
 	"strings"
 	"time"
 
@@ -18,11 +17,19 @@ const (
 	overrunLasts      = 65 * time.Minute // a held message is retried within an hour
 )
 
+// reached is a limit, and the vhost that has reached it. The vhost is "" for a limit that vhosts share.
+type reached struct {
+	*limits.Limit
+	vhost string
+}
+
 // allLimits returns the limits that were reached, both on this node and in the state machines of
 // its Raft groups.
-func allLimits(f *Facts) map[*limits.Limit]limits.Summary {
-	all := map[*limits.Limit]limits.Summary{}
-	maps.Copy(all, f.Limits)
+func allLimits(f *Facts) map[reached]limits.Summary {
+	all := map[reached]limits.Summary{}
+	for l, s := range f.Limits {
+		all[reached{l, s.Vhost}] = s
+	}
 	for _, w := range f.Work {
 		for l, o := range map[*limits.Limit]core.Overrun{
 			limits.PatternSteps: w.Limits.PatternSteps, limits.LikeSteps: w.Limits.LikeSteps,
@@ -35,13 +42,17 @@ func allLimits(f *Facts) map[*limits.Limit]limits.Summary {
 			if o.Count == 0 {
 				continue
 			}
-			s := all[l]
+			which := reached{l, o.Vhost}
+			if l == limits.GroupIDs || l == limits.Traces {
+				which.vhost = ""
+			}
+			s := all[which]
 			if at := time.UnixMilli(o.Stamp); at.After(s.Last) {
 				s.Last = at
 				s.Subject = o.Text
 			}
 			s.Count += o.Count
-			all[l] = s
+			all[which] = s
 		}
 	}
 	return all
@@ -61,7 +72,7 @@ func reachedLimits(f *Facts) (found []api.Problem) {
 		}
 		name := strings.ReplaceAll(l.Name, "`", "")
 		found = append(found, api.Problem{
-			ID: api.ProblemLimitReached, Severity: api.Warning, About: name,
+			ID: api.ProblemLimitReached, Severity: api.Warning, Vhost: l.vhost, About: name,
 			What: fmt.Sprintf("A limit was reached: %s (%s)", name, l.Value), Why: l.Effect + " " + detail, Remedy: l.Remedy,
 		})
 	}
@@ -77,7 +88,7 @@ func overruns(f *Facts) (found []api.Problem) {
 				continue
 			}
 			found = append(found, api.Problem{
-				ID: api.ProblemWorkLimit, Severity: api.Warning, About: fmt.Sprintf("group %d, %s", group, verb),
+				ID: api.ProblemWorkLimit, Severity: api.Warning, Vhost: o.Vhost, About: fmt.Sprintf("group %d, %s", group, verb),
 				What:   fmt.Sprintf("Messages were %s at the work limit in Raft group %d, %d times", verb, group, o.Count),
 				Why:    "The last time, " + o.Text + ".",
 				Remedy: "Simplify the bindings of that exchange. Held messages are then delivered automatically.",

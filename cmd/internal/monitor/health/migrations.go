@@ -21,7 +21,7 @@ func strandedMessages(f *Facts) (found []api.Problem) {
 		}
 		worst := s.Migration.Queues[0]
 		found = append(found, api.Problem{
-			ID: api.ProblemStranded, Severity: api.Warning, Node: f.name(), About: "migration " + s.Vhost,
+			ID: api.ProblemStranded, Severity: api.Warning, Node: f.name(), Vhost: s.Vhost, About: "migration " + s.Vhost,
 			What:   fmt.Sprintf("The migration of vhost '%s' has messages that reach no consumer (%d)", s.Vhost, total),
 			Why:    fmt.Sprintf("Queue '%s' has %d of them: %s.", worst.Name, worst.Stranded, worst.Obstacle),
 			Remedy: "Remove the cause, or start a consumer at the broker that has the messages. See all queues with: understudy migrate status",
@@ -37,7 +37,7 @@ func migrationBlockers(f *Facts) (found []api.Problem) {
 			continue
 		}
 		found = append(found, api.Problem{
-			ID: api.ProblemMigrationHarms, Severity: api.Warning, Node: f.name(), About: "migration " + s.Vhost,
+			ID: api.ProblemMigrationHarms, Severity: api.Warning, Node: f.name(), Vhost: s.Vhost, About: "migration " + s.Vhost,
 			What:   fmt.Sprintf("The migration of vhost '%s' has blockers (%d)", s.Vhost, len(s.Migration.Blockers)),
 			Why:    "The first is: " + s.Migration.Blockers[0],
 			Remedy: "Apply the remedies before you move an application. See all with: understudy migrate status",

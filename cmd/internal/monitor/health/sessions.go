@@ -29,7 +29,7 @@ func sessionConflicts(f *Facts) (found []api.Problem) {
 		}
 		user := fmt.Sprintf("user '%s' in vhost '%s'", c.User, c.Vhost)
 		found = append(found, api.Problem{
-			ID: api.ProblemSharedID, Severity: api.Warning, About: fmt.Sprintf("session %d of %s", c.Session, user),
+			ID: api.ProblemSharedID, Severity: api.Warning, Vhost: c.Vhost, About: fmt.Sprintf("session %d of %s", c.Session, user),
 			What: fmt.Sprintf("Two clients of %s use the same %s", user, id),
 			Why: fmt.Sprintf("A session has one connection at a time. Connection '%s' has it, and connection '%s' was closed or refused.",
 				c.Holder, c.Rival),

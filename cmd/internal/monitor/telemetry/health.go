@@ -26,7 +26,13 @@ type healthCollector struct {
 
 	verdict, problem, active, member, voters, reachable, tolerated, replication, lag, unreachable *prometheus.Desc
 	historyReach, historyBytes, historyLimit                                                      *prometheus.Desc
+
+	// vhostProblem is problem with one more label. It is not described, because a registry refuses two sets of labels for a name.
+	vhostProblem *prometheus.Desc
 }
+
+const helpProblem = "Current problems, as listed by understudy problems, with one id for those of security. " +
+	"Those of a single vhost have the label concerns. Absent if there is none."
 
 // WatchHealth adds the verdict of the health model. cluster returns the cluster's id.
 func (m *Metrics) WatchHealth(cluster func() string, status func() api.Status) error {
@@ -35,13 +41,14 @@ func (m *Metrics) WatchHealth(cluster func() string, status func() api.Status) e
 	}
 	return m.registry.Register(contained{&healthCollector{
 		cluster: cluster, status: status,
-		verdict: desc("health", "1 for this node's verdict on its cluster: ok, unknown, warning or critical.", "verdict"),
-		problem: desc("problem", "Current problems, as listed by understudy problems, with one id for those of security. Absent if there is none.",
-			"problem", "severity", "nodes"),
-		active:    desc("active", "1 if this node serves clients now; 0 on a standby and on a fenced cluster."),
-		member:    desc("member_state", "1 for the state of each member, as this node sees it.", "member", "state"),
-		voters:    desc("quorum_voters", "Voters of the system group."),
-		reachable: desc("quorum_reachable_voters", "Voters that this node reaches, itself included."),
+		verdict: desc("health", "1 for this node's verdict on its cluster: ok, unknown, warning or critical. "+
+			"The problems of single vhosts do not count.", "verdict"),
+		problem:      desc("problem", helpProblem, "problem", "severity", "nodes"),
+		vhostProblem: desc("problem", helpProblem, "problem", "severity", "nodes", "concerns"),
+		active:       desc("active", "1 if this node serves clients now; 0 on a standby and on a fenced cluster."),
+		member:       desc("member_state", "1 for the state of each member, as this node sees it.", "member", "state"),
+		voters:       desc("quorum_voters", "Voters of the system group."),
+		reachable:    desc("quorum_reachable_voters", "Voters that this node reaches, itself included."),
 		tolerated: desc("quorum_tolerated_failures",
 			"Nodes that may still fail before a group loses its quorum; negative if one is lost or not known."),
 		replication: desc("replication_state", "1 for the state of replication to each standby, or from the primary.", "remote", "state"),
@@ -77,7 +84,7 @@ func (c *healthCollector) Collect(ch chan<- prometheus.Metric) {
 			gauge(d, truth(v == is), slices.Concat(labels, []string{v})...)
 		}
 	}
-	oneOf(c.verdict, verdicts, s.Verdict)
+	oneOf(c.verdict, verdicts, s.ClusterVerdict())
 	gauge(c.active, truth(s.Active))
 	gauge(c.voters, float64(s.Quorum.Voters))
 	gauge(c.reachable, float64(s.Quorum.Reachable))
@@ -99,11 +106,23 @@ func (c *healthCollector) Collect(ch chan<- prometheus.Metric) {
 			gauge(c.lag, *r.LagSeconds, r.Name)
 		}
 	}
-	counts := map[[3]string]float64{} // no label names a vhost or a file: /metrics needs no password
-	for _, p := range api.PublicProblems(s.Problems) {
-		counts[[3]string{p.ID, p.Severity, strings.Join(p.Nodes, ",")}]++
-	}
-	for labels, n := range counts {
+	for labels, n := range countProblems(s.ClusterProblems()) {
 		gauge(c.problem, n, labels[:]...)
 	}
+	for labels, n := range countProblems(vhostProblems(&s)) {
+		gauge(c.vhostProblem, n, append(labels[:], "vhost")...)
+	}
+}
+
+func vhostProblems(s *api.Status) []api.Problem {
+	return slices.DeleteFunc(slices.Clone(s.Problems), func(p api.Problem) bool { return p.Vhost == "" })
+}
+
+// countProblems counts by id, severity and nodes. No label names a vhost or a file, because /metrics needs no password.
+func countProblems(problems []api.Problem) map[[3]string]float64 {
+	counts := map[[3]string]float64{}
+	for _, p := range api.PublicProblems(problems) {
+		counts[[3]string{p.ID, p.Severity, strings.Join(p.Nodes, ",")}]++
+	}
+	return counts
 }

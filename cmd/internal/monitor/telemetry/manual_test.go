@@ -54,7 +54,7 @@ func allMetrics(t *testing.T) *Metrics {
 		return api.Status{
 			Nodes:       []api.NodeStatus{{History: &api.HistoryReach{}}},
 			Replication: []api.Replication{{LagSeconds: new(0.0)}},
-			Problems:    []api.Problem{{}, {}},
+			Problems:    []api.Problem{{}, {}, {Vhost: "/"}},
 		}
 	}); err != nil {
 		t.Fatal(err)
@@ -90,6 +90,12 @@ func TestTheManualHasEveryMetric(t *testing.T) {
 		}
 	}
 	manual.Check(t, manual.Reference, "metrics", manual.Table([]string{"metric", "type", "what"}, rows))
+	rows = nil
+	for _, m := range vhostMetrics {
+		known[m.name] = true
+		rows = append(rows, []string{"`" + m.name + "`", m.help})
+	}
+	manual.Check(t, manual.Reference, "vhost metrics", manual.Table([]string{"metric", "what"}, rows))
 	rows = nil
 	metrics := maps.Clone(nodeFamilies)
 	for _, f := range slices.Concat(objectFamilies, clusterFamilies, []family{consumerCount}) {

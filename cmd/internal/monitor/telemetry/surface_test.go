@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/surface"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
@@ -43,11 +44,20 @@ func (oneOfEach) Bindings(string) []core.BindingInfo { return make([]core.Bindin
 func (oneOfEach) Channels(string) []core.ChannelInfo { return make([]core.ChannelInfo, 1) }
 func (oneOfEach) Connections() []Connection          { return make([]Connection, 1) }
 
+func oneVhost() Vhosts {
+	return Vhosts{
+		Led:     []*VhostUse{{Opened: map[string]uint64{"": 0}, Limits: map[string]int64{"": 0}}},
+		Waiting: map[string]bool{"/": false},
+		Status:  api.Status{Problems: []api.Problem{{Vhost: "/"}}},
+	}
+}
+
 func TestSurfaceOfMetrics(t *testing.T) {
 	lines := metricLines(t, "", func(out *bufio.Writer) {
 		w := httptest.NewRecorder()
 		allMetrics(t).Handler(false).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 		_, _ = w.Body.WriteTo(out) // out keeps the first error
+		writeVhosts(out, oneVhost())
 	})
 	objects := &selection{Objects: oneOfEach{}, vhosts: []string{"/"}, queue: func(string) bool { return true }}
 	for _, f := range slices.Concat(objectFamilies, clusterFamilies, []family{consumerCount, queueInfo}) {
@@ -59,7 +69,7 @@ func TestSurfaceOfMetrics(t *testing.T) {
 // openLabels hold names that users choose, numbers or versions. Every other label has a fixed set of
 // values.
 var openLabels = []string{
-	"channel", "group", "product_version", "queue", "queue_vhost", "rabbitmq_node", "rabbitmq_version", "type", "vhost",
+	"channel", "fragment", "group", "product_version", "queue", "queue_vhost", "rabbitmq_node", "rabbitmq_version", "type", "vhost",
 }
 
 // Dashboards and alerts select series by these values. The sources of allMetrics leave empty the
@@ -71,7 +81,9 @@ func TestSurfaceOfLabelValues(t *testing.T) {
 		query.Add("family", f.name)
 	}
 	var lines []string
-	for _, route := range []http.Handler{m.Handler(false), m.PerObject(oneOfEach{}), m.Detailed(oneOfEach{}), m.MemoryBreakdown()} {
+	for _, route := range []http.Handler{
+		m.Handler(false), m.PerObject(oneOfEach{}), m.Detailed(oneOfEach{}), m.MemoryBreakdown(), m.Vhosts(oneVhost),
+	} {
 		w := httptest.NewRecorder()
 		route.ServeHTTP(w, httptest.NewRequest("GET", "/metrics?"+query.Encode(), nil))
 		for _, x := range parseSeries(t, w.Body) {

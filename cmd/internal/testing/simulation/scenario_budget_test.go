@@ -349,6 +349,8 @@ func TestABudgetHoldsAfterAMoveARestoreAndAFailover(t *testing.T) {
 				w.Errorf("the publisher waits, because %s", b.Reason)
 			}
 			hangUp(c.conn)
+			n.awaitText("/metrics/vhosts", `understudy_vhost_publishers_waiting{vhost="shop"} 1`)
+			n.awaitText("/metrics/vhosts", `understudy_vhost_limit{vhost="shop",fragment="0",limit="max-bytes"} 1`)
 		}
 		n.setLimit("shop", api.LimitBytes, 1)
 		restore.at = n.awaitRecoveryPoint()
@@ -360,6 +362,7 @@ func TestABudgetHoldsAfterAMoveARestoreAndAFailover(t *testing.T) {
 		restore.mustRun(w)
 		wantFull(n)
 		p.awaitProtection()
+		p.standby.contact().awaitText("/metrics/vhosts", "\nunderstudy_vhosts 0\n")
 		p.primary.killNodes()
 		p.awaitFailover(failoverBound)
 		wantFull(p.standby.contact())

@@ -27,11 +27,11 @@ func TestOnlyThePrimaryShowsAShovelThatIsStuckOrDown(t *testing.T) {
 		n.mustSubmit(http.MethodPut, limit, `{"pattern":"^full$","definition":{"max-length":1,"overflow":"reject-publish"}}`)
 		n.storeWork(3)
 		shovelTo("amqp://")
-		stuck := shown{problem: api.ProblemBridgeWaits, says: "'out'", alert: "BridgeStuck"}
+		stuck := shown{problem: api.ProblemBridgeWaits, says: "'out'", alert: "BridgeStuck", vhost: "/"}
 		w.showsUntil(p.bySite(stuck, shown{}), func() { n.mustSubmit(http.MethodDelete, limit, "") })
 
 		shovelTo("amqp://clients") // where nothing listens
-		down := shown{problem: api.ProblemBridge, says: "'out'", alert: "BridgeStuck"}
+		down := shown{problem: api.ProblemBridge, says: "'out'", alert: "BridgeStuck", vhost: "/"}
 		w.showsUntil(p.bySite(down, shown{}), func() { shovelTo("amqp://") })
 	})
 }

@@ -24,6 +24,7 @@ type shown struct {
 	problem string  // the id of the only problem that the node may report
 	says    string  // a text that the problem's description or remedy must contain
 	alert   string  // the rule that selects the problem, without the prefix Understudy
+	vhost   string  // set if the problem concerns only this vhost
 	down    []*Node // the members that are not running, and serve no clients
 	anyDown bool    // down cannot be predicted
 	noUsers bool    // the node knows no user, so it names the problem in its refusals
@@ -146,12 +147,19 @@ func (want shown) inStatus(n *Node, s *api.Status) error {
 // inRoutes checks that a node's health routes and metrics agree with its /api/status.
 func (want shown) inRoutes(n *Node, s *api.Status) error {
 	id := want.problem
-	failures := []error{n.shows("/health/cluster", id == "", id)}
+	ofCluster := id
+	if want.vhost != "" {
+		ofCluster = ""
+	}
+	failures := []error{n.shows("/health/cluster", ofCluster == "", ofCluster)}
 	if want.noUsers {
 		return errors.Join(failures[0], n.shows("/health/active", false, want.says), n.shows("/metrics", true, id, `verdict="critical"} 1`))
 	}
 	series := []string{fmt.Sprintf(`verdict=%q} 1`, s.Verdict)}
-	if id != "" {
+	if want.vhost != "" {
+		series = []string{`verdict="ok"} 1`, `concerns="vhost"`, fmt.Sprintf(`problem=%q`, id)}
+		failures = append(failures, n.shows("/metrics/vhosts", true, fmt.Sprintf(`{vhost=%q,problem=%q`, want.vhost, id)))
+	} else if id != "" {
 		series = append(series, `verdict="ok"} 0`, fmt.Sprintf(`problem=%q`, id))
 	}
 	failures = append(failures, n.shows("/metrics", true, series...), n.shows("/api/problems", true, id))

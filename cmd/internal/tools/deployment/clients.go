@@ -38,15 +38,32 @@ func (w *writer) addClients() error {
 
 	if !w.Kubernetes { // the chart has a ServiceMonitor
 		w.add("prometheus", map[string][]byte{"prometheus.yml": encode(w.prometheus()), "understudy-ca.crt": authority})
+		w.keep(filepath.Join("prometheus", MonitoringPassword), newSecret)
 	}
-	return nil
+	return w.err
+}
+
+// MonitoringPassword is the file with which Prometheus logs in as the user prometheus.
+const MonitoringPassword = "understudy-password"
+
+// job returns a job of Prometheus that scrapes a listener on all nodes.
+func (w *writer) job(name, setting string) object {
+	var sites []object
+	for _, s := range w.sites {
+		var targets []string
+		for _, host := range s.hosts {
+			targets = append(targets, w.address(host, setting))
+		}
+		sites = append(sites, object{"labels": object{"site": s.name}, "targets": targets})
+	}
+	return object{"job_name": name, "scheme": "https", "tls_config": object{"ca_file": "understudy-ca.crt"}, "static_configs": sites}
 }
 
 func (w *writer) prometheus() object {
-	jobs := []object{{
-		"job_name": "understudy", "scheme": "https", "tls_config": object{"ca_file": "understudy-ca.crt"},
-		"static_configs": []object{{"targets": w.addresses("", "metrics-tls")}},
-	}}
+	vhosts := w.job("vhosts", "admin")
+	vhosts["metrics_path"] = "/metrics/vhosts"
+	vhosts["basic_auth"] = object{"username": "prometheus", "password_file": MonitoringPassword}
+	jobs := []object{w.job("understudy", "metrics-tls"), vhosts}
 	var sidecars []string
 	for _, host := range w.Sidecars {
 		sidecars = append(sidecars, net.JoinHostPort(host, sidecarMetricsPort))

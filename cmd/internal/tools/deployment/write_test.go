@@ -137,6 +137,16 @@ func TestWritingAgainRenewsAndAddsButKeepsSecretsAndIDs(t *testing.T) {
 	}
 }
 
+func TestPrometheusKeepsAPasswordThatNoHostGets(t *testing.T) {
+	dir, name := t.TempDir(), "prometheus/"+MonitoringPassword
+	password := write(t, dir, pair(), today)[name]
+	for other, text := range write(t, dir, pair(), today) {
+		if strings.Contains(text, strings.TrimSpace(password)) != (other == name) {
+			t.Errorf("%s is %q, and the password was %q", other, text, password)
+		}
+	}
+}
+
 func TestABadDescriptionWritesNothing(t *testing.T) {
 	for want, edit := range map[string]func(*Description){
 		"is not NAME=HOST":   func(d *Description) { d.Sites[1] = "b1,b2,b3" },
