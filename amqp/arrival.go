@@ -83,12 +83,13 @@ func (s *Server) awaitTurn(a *arrival, socket net.Conn, client net.Addr, timeout
 		return silent
 	}
 	a.place.SetBusy()
-	s.gate.Wait(from, a.place.Evicted())
 	a.turn = s.handshakes.AskRevocable(from, a.place.Evict)
 	if !a.turn.Granted() {
 		s.reportCrowd(socket)
 		a.turn.Wait(a.place.Evicted())
 	}
+	// While all turns are taken, passing the gate causes no work. Before the turn, it would let a whole storm through.
+	s.gate.Wait(from, a.place.Evicted())
 	return silent
 }
 

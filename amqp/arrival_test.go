@@ -26,7 +26,10 @@ func (c silentClient) AwaitInput() error {
 func TestABusyNodeStartsNewConnectionsInPortions(t *testing.T) {
 	const clients = 3 * crowd.Portion
 	replay.Test(t, func(t *testing.T) {
-		s := amqp.New(amqp.Options{Runnable: func() (goroutines, processors int) { return 1000, 1 }})
+		s := amqp.New(amqp.Options{Lap: func() (processors int) {
+			time.Sleep(10 * time.Millisecond)
+			return 1
+		}})
 		var awaited atomic.Int32
 		for range clients {
 			client, server := net.Pipe()

@@ -59,6 +59,8 @@ func (m *memory) control(t testing.TB, cmd entry.Command) {
 }
 
 // SubmitLater implements session.Submitter.
+func (*memory) AwaitTurn(string, int) {}
+
 func (m *memory) SubmitLater(commands []byte, n int) error { return m.Submit(commands, n) }
 
 func (m *memory) SubmitJoined(pieces [][]byte, n int) error {

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
-	"github.com/understudy-mq/understudy/amqp/internal/admission"
 	"github.com/understudy-mq/understudy/amqp/listener"
 	"github.com/understudy-mq/understudy/internal/crowd"
 	"github.com/understudy-mq/understudy/internal/fair"
@@ -30,9 +29,8 @@ type Options struct {
 
 	// Balancers finds the addresses of clients behind load balancers; nil trusts no balancer.
 	Balancers *listener.Balancers
-	// Runnable returns the number of goroutines that wait for a processor, and of the processors. New
-	// and lost connections are handled more slowly while many wait. nil handles them at once.
-	Runnable func() (goroutines, processors int)
+	// Lap paces new and lost connections; nil handles them at once.
+	Lap crowd.Lap
 	// TurnsAway reports whether clients must try another node. Those of AMQP 1.0 are then disconnected after their
 	// protocol header. It may be nil.
 	TurnsAway func() bool
@@ -47,7 +45,7 @@ type Server struct {
 	endpoint   atomic.Pointer[endpoint.Options] // for new connections; SetLimits replaces it
 	arrivals   fair.Room                        // the connections that are not open yet
 	starts     *crowd.Line[fair.Source]         // starts the goroutines of new connections
-	gate       *admission.Gate
+	gate       *crowd.Gate
 	handshakes *fair.Turns // for those that have begun their handshake
 
 	mu        sync.Mutex
@@ -66,15 +64,12 @@ func New(o Options) *Server {
 	o.Endpoint.Logger = cmp.Or(o.Endpoint.Logger, o.Logger)
 	o.Balancers = cmp.Or(o.Balancers, listener.NewBalancers(nil, o.Logger))
 	o.Endpoint.Streams = cmp.Or(o.Endpoint.Streams, &endpoint.StreamCounts{})
-	if o.Runnable != nil {
-		o.Endpoint.Lost = admission.New(admission.LossInterval, o.Runnable).WaitAs
-		o.Endpoint.Losses = crowd.New[string](o.Runnable)
-	}
+	o.Endpoint.Losses = crowd.New[string](o.Lap)
 	o.Endpoint.EnsureDefaults()
 	s := &Server{
 		opts:       o,
-		starts:     crowd.New[fair.Source](o.Runnable),
-		gate:       admission.New(admission.ArrivalInterval, o.Runnable),
+		starts:     crowd.New[fair.Source](o.Lap),
+		gate:       crowd.NewGate(o.Lap),
 		handshakes: fair.NewTurns(o.HandshakesMax),
 		listeners:  map[net.Listener]struct{}{}, sockets: map[net.Conn]bool{}, conns: map[*endpoint.Conn]struct{}{},
 	}

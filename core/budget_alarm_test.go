@@ -79,6 +79,8 @@ func (a *alarm) Submit(commands []byte, _ int) error {
 }
 
 // SubmitLater implements session.Submitter.
+func (*alarm) AwaitTurn(string, int) {}
+
 func (a *alarm) SubmitLater(commands []byte, n int) error { return a.Submit(commands, n) }
 
 func (a *alarm) SubmitJoined(pieces [][]byte, n int) error {

@@ -11,6 +11,8 @@ const (
 	bulkSubmitBytes = 32 << 10
 	// bulkFloorBytes is the lowest limit on the bytes of large submits that may wait to be applied.
 	bulkFloorBytes = 1 << 20
+	// smallFloorBytes is the same for the other submits, whose bytes are more commands and take longer to apply.
+	smallFloorBytes = 256 << 10
 	// bulkHorizon is about the longest time for which large submits delay the commands after them.
 	bulkHorizon = 50 * time.Millisecond
 )
@@ -33,8 +35,10 @@ func bulkOf(bytes int) int {
 	return bytes
 }
 
-// full reports whether further large submits must wait for earlier ones to be applied.
-func (w *bulkWindow) full() bool { return w.unapplied >= bulkFloorBytes+int(w.recentAt(time.Now())) }
+// isFilledBy reports whether so many unapplied bytes fill a window with that floor. Below it, the clock is not read.
+func (w *bulkWindow) isFilledBy(bytes, floor int) bool {
+	return bytes >= floor && bytes >= floor+int(w.recentAt(time.Now()))
+}
 
 // applied records an applied batch, and how many of its bytes came from large submits.
 func (w *bulkWindow) applied(now time.Time, bytes, bulk int) {

@@ -57,6 +57,7 @@
 //
 //	submitter      batching and back-pressure
 //	bulkwindow     the limit on large submits
+//	turns          sharing the windows among tenants
 //	headroom       turning a large batch into an entry without a copy
 //	register       a node's registration, and sending its batches to the leader
 //	leader         accepting batches in order, and proposing entries

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/fair"
 	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
@@ -87,6 +88,8 @@ type submitter struct {
 	woken bool     // wake was called, and take has not run since
 	free  [][]byte // at most buffersKept buffers for future batches, to which nothing else refers
 
+	small, large line // by the size of the submit
+
 	leads   atomic.Bool  // this node leads; affects performance only
 	latency atomic.Int64 // nanoseconds from sealing to applying the latest batch
 	landed  atomic.Int64 // bytes applied since leaders were last balanced
@@ -95,6 +98,8 @@ type submitter struct {
 func newSubmitter(wake func(), mono func() time.Duration) *submitter {
 	s := &submitter{wake: wake, mono: mono, err: ErrUnregistered}
 	s.room.L = &s.mu
+	s.small.front = fair.NewTurns(1)
+	s.large.front = fair.NewTurns(1)
 	return s
 }
 
@@ -157,10 +162,8 @@ func (s *submitter) submitJoined(pieces [][]byte, n int) error {
 // reserve waits until the windows have room for bytes, and takes that room. s.mu is held.
 func (s *submitter) reserve(bytes int) error {
 	losses, bulk := s.losses, bulkOf(bytes)
-	for s.err == nil && ((s.bytes > 0 && s.bytes+bytes > windowBytes) || (bulk > 0 && s.bulk.full())) {
-		s.held = false // only applying the waiting batches can make room, so they must leave now
-		s.rouse()
-		s.room.Wait()
+	for s.err == nil && !s.hasRoomFor(bytes) {
+		s.awaitApplied()
 	}
 	if s.err != nil {
 		return s.err
@@ -171,6 +174,18 @@ func (s *submitter) reserve(bytes int) error {
 	s.bytes += bytes
 	s.bulk.unapplied += bulk
 	return nil
+}
+
+// hasRoomFor reports whether the windows have room for bytes. s.mu is held.
+func (s *submitter) hasRoomFor(bytes int) bool {
+	return (s.bytes == 0 || s.bytes+bytes <= windowBytes) && (bulkOf(bytes) == 0 || !s.bulk.isFilledBy(s.bulk.unapplied, bulkFloorBytes))
+}
+
+// awaitApplied waits until batches are applied or dropped. s.mu is held.
+func (s *submitter) awaitApplied() {
+	s.held = false // only applying the waiting batches can make room, so they must leave now
+	s.rouse()
+	s.room.Wait()
 }
 
 // arm makes the waiting batches urgent after laterDelay.

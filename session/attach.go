@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/fair"
 	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/ticket"
@@ -385,8 +386,20 @@ type attempt struct {
 	answer  chan error // buffered: the dispatcher never waits
 }
 
+// attachesInFlight is the window of a vhost's unapplied attaches from one node. A storm then advances only as fast as
+// the group applies it, together with the requests that follow each attach. Without the window, all of those would be
+// in the log ahead of other vhosts' commands.
+const attachesInFlight = 64
+
 // attach proposes the attachment and waits until it is applied.
 func (g *group) attach(ctx context.Context, cmd *entry.AttachOwned, s *Session) error {
+	if s.exact == nil || !s.exact.Resumes { // the application behind a sidecar's resume is connected, and waits
+		turn := g.attaches.Ask(fair.SourceOfName(s.vhost))
+		defer turn.Release()
+		if !turn.Wait(ctx.Done()) {
+			return ctx.Err()
+		}
+	}
 	request, try, err := g.attempt(s)
 	if err != nil {
 		return err

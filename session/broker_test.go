@@ -44,6 +44,8 @@ func (f *fakeGroup) Submit(b []byte, n int) error {
 	return nil
 }
 
+func (*fakeGroup) AwaitTurn(string, int) {}
+
 func (f *fakeGroup) SubmitLater(b []byte, n int) error {
 	f.later++
 	return f.Submit(b, n)
@@ -404,5 +406,7 @@ func TestPublishAllocatesNothing(t *testing.T) {
 type discard struct{ Submitter }
 
 func (discard) Submit([]byte, int) error { return nil }
+
+func (discard) AwaitTurn(string, int) {}
 
 func (discard) SubmitLater([]byte, int) error { return nil }

@@ -39,7 +39,10 @@ type audience struct {
 func newAudience(sessions int) *audience {
 	a := &audience{}
 	a.Broker = New(Options{
-		Runnable: func() (goroutines, processors int) { return 0, 1 },
+		Lap: func() (processors int) {
+			time.Sleep(time.Millisecond)
+			return 1
+		},
 	})
 	a.AddGroup(1, &fakeGroup{}, &fakeGroup{})
 	for range sessions {

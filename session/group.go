@@ -7,6 +7,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/crowd"
+	"github.com/understudy-mq/understudy/internal/fair"
 )
 
 // group is the broker's state for one data group: the node's registration and its sessions.
@@ -35,7 +36,8 @@ type group struct {
 	touched []*Session // sessions with pending events in the current Dispatch
 	spare   [][]Event  // slices for the sessions of the next round; an idle session keeps none
 
-	writers *crowd.Line[string] // wakes the writers of large rounds, by vhost; may be nil
+	writers  *crowd.Line[string] // wakes the writers of large rounds, by vhost; may be nil
+	attaches *fair.Turns         // the windows of attachesInFlight
 
 	paused []*Session // sessions that were paused at or after the last call of checkPaused
 }
@@ -53,7 +55,8 @@ func (b *Broker) newGroup(id uint64, s Submitter, c Contents) *group {
 		closing:   map[uint64]chan *Error{},
 		recorder:  recorder{waiting: map[*Session]uint64{}},
 		asking:    map[uint64]chan Event{},
-		writers:   crowd.New[string](b.o.Runnable),
+		writers:   crowd.New[string](b.o.Lap),
+		attaches:  fair.NewTurnsForEach(attachesInFlight),
 	}
 }
 

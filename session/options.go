@@ -8,11 +8,14 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/crowd"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
 // Submitter accepts encoded commands for one Raft group, in order.
 type Submitter interface {
+	// AwaitTurn returns when the group has room for so many bytes from a vhost. Vhosts that wait take turns.
+	AwaitTurn(vhost string, bytes int)
 	// Submit copies n commands. It blocks while too many are in flight, and fails while the node is
 	// not registered.
 	Submit(commands []byte, n int) error
@@ -143,9 +146,8 @@ type Options struct {
 	// Reports connects sessions to the node's event exchange, log exchange and firehose. It may be
 	// nil.
 	Reports Reports
-	// Runnable returns the number of goroutines that wait for a processor, and of the processors. It paces
-	// the writers of a broadcast; nil wakes them all at once. Safe from any goroutine.
-	Runnable func() (goroutines, processors int)
+	// Lap paces the writers of a broadcast; nil wakes them all at once.
+	Lap crowd.Lap
 	// Logger receives reports of limits that refuse no client; may be nil.
 	Logger *slog.Logger
 }

@@ -378,7 +378,7 @@ func (s *Session) FragmentOf(channel uint16, pieces [][]byte) {
 		if s.early != nil {
 			s.early.needed = s.early.sent + 1
 		}
-		s.err = s.submitWith(func(before []byte, n int) error {
+		s.err = s.submitWith(size, func(before []byte, n int) error {
 			return s.group.submitter.SubmitJoined(append([][]byte{before}, pieces...), n)
 		})
 		return
@@ -435,7 +435,7 @@ func (s *Session) Flush() error {
 		return s.err
 	}
 	s.later = false
-	return s.submitWith(s.submitNow)
+	return s.submitWith(0, s.submitNow)
 }
 
 // FlushLater is Flush for commands that nobody waits for, such as the acknowledgements of a client
@@ -446,10 +446,11 @@ func (s *Session) FlushLater() error {
 		return s.err
 	}
 	s.later = true
-	return s.submitWith(s.submitLater)
+	return s.submitWith(0, s.submitLater)
 }
 
-func (s *Session) submitWith(submit func([]byte, int) error) error {
+// submitWith submits the buffer in its vhost's turn. submit adds so many joined bytes to it.
+func (s *Session) submitWith(joined int, submit func([]byte, int) error) error {
 	if s.err != nil {
 		return s.err
 	}
@@ -459,6 +460,7 @@ func (s *Session) submitWith(submit func([]byte, int) error) error {
 		s.published.Add(s.publishes)
 	}
 	s.publishes, s.metered = 0, 0
+	s.group.submitter.AwaitTurn(s.vhost, len(s.buf)+joined)
 	s.err = submit(s.buf, s.n)
 	s.n = 0
 	s.submitted()

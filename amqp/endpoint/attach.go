@@ -127,6 +127,7 @@ func (c *Conn) Attach(a session.Attach, about Info) (Session, error) {
 	if a.Subscriber != nil {
 		c.opts.subscribers.awaitInput(key)
 	}
+	c.awaitLosses(&a)
 	c.readers.protocol = a.Protocol
 	c.readers.vhost = a.Vhost
 	if trace, vhost := c.opts.Streamed, a.Vhost; trace != nil {

@@ -153,7 +153,8 @@ type Conn struct {
 	releaseSecret func()      // set while a large token is read; belongs to the reading goroutine
 	subscriber    *subscriber // nil without a subscriber session; belongs to the reading goroutine
 
-	leaving crowd.Waiter // in Options.Losses
+	leaving      crowd.Waiter // in Options.Losses
+	waitsToLeave atomic.Bool
 
 	opened   func()
 	expiring sync.Once
@@ -356,7 +357,7 @@ func (c *Conn) Closed(e *session.Error) {
 }
 
 // Ending reports whether the connection is closing or closed.
-func (c *Conn) Ending() bool { return c.status.Closing.Load() }
+func (c *Conn) Ending() bool { return c.status.Closing.Load() || c.waitsToLeave.Load() }
 
 // Close closes the connection with CONNECTION_FORCED and text. A client that is still logging in may
 // finish that, and is refused when it opens the connection. During the login, Spring takes a closed

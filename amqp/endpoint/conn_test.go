@@ -538,15 +538,21 @@ func TestQueuedEventsAreWrittenOnlyAfterAWakeUp(t *testing.T) {
 	}
 }
 
-func TestLostSubscribersLeaveInPortionsUnlessTheirClientsReturn(t *testing.T) {
+func TestLostConnectionsLeaveInPortionsUnlessTheirClientsReturn(t *testing.T) {
 	const conns = 3 * crowd.Portion
 	replay.Test(t, func(t *testing.T) {
-		losses := crowd.New[string](func() (runnable, processors int) { return 1000, 1 })
+		losses := crowd.New[string](func() (processors int) {
+			time.Sleep(10 * time.Millisecond)
+			return 1
+		})
 		var all []*toy
 		for range conns {
-			x := connect(t, func(x *toy) { x.opts.Losses = losses })
+			x := connect(t, func(*toy) {})
 			x.send("a")
-			x.conn.Call(func() { x.conn.subscriber = x.opts.subscribers.add(clientKey{vhost: "/"}, x.conn) })
+			x.conn.Call(func() { x.opts.Losses = losses }) // after the attach, which would use up the first portion
+			if len(all)%2 == 0 {
+				x.conn.Call(func() { x.conn.subscriber = x.opts.subscribers.add(clientKey{vhost: "/"}, x.conn) })
+			}
 			x.taken()
 			all = append(all, x)
 		}
@@ -565,6 +571,9 @@ func TestLostSubscribersLeaveInPortionsUnlessTheirClientsReturn(t *testing.T) {
 		}
 		if n := left(); n != crowd.Portion {
 			t.Errorf("%d connections have left at once", n)
+		}
+		if !all[conns-1].conn.Ending() {
+			t.Error("a lost connection that waits still counts as connected")
 		}
 		all[conns-1].conn.Call(func() {})
 		if n := left(); n != crowd.Portion+1 {

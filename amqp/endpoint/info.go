@@ -114,13 +114,8 @@ func (c *Conn) loss() (lost bool, broken error) {
 	return open && (broken != nil || (!c.Ending() && !c.status.Parting.Load())), broken
 }
 
-// noteLoss logs a lost connection, whose reading err has ended. An MQTT connection first waits for
-// its turn, which delays no client, because its session is already detached. Other clients would find their
-// exclusive queues and consumers still in use.
+// noteLoss logs a lost connection, whose reading err has ended.
 func (c *Conn) noteLoss(err, broken error) {
-	if c.opts.Lost != nil && c.subscriber != nil {
-		c.opts.Lost(c.Vhost())
-	}
 	c.mu.Lock()
 	log := c.log.With("user", c.info.User)
 	c.mu.Unlock()

@@ -164,10 +164,7 @@ type Options struct {
 	// Announce asynchronously publishes a message from the broker to a queue. It must not block, and
 	// may be nil.
 	Announce func(vhost, queue string, properties, body []byte)
-	// Lost is called before a lost MQTT connection is logged and removed, and may delay that. It may be
-	// nil.
-	Lost func(vhost string)
-	// Losses paces the ends of lost MQTT connections, by vhost. It may be nil.
+	// Losses paces the ends of lost connections, by vhost. It may be nil.
 	Losses *crowd.Line[string]
 	// Watcher is notified of logins, and of opened and closed connections. It may be nil.
 	Watcher Watcher

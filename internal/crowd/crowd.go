@@ -1,21 +1,14 @@
 package crowd
 
-import (
-	"sync"
-	"time"
-)
+import "sync"
 
-const (
-	// Portion is the number of waiters for each processor that are woken together.
-	Portion = 64
-	// A portion follows the previous one when at most calmRunnable goroutines wait for each processor. Only
-	// a processor without other work polls the network at once, so a constant supply would delay all readers.
-	calmRunnable = 4
-	// calmInterval is the pause before each reading of the gauge. A portion waits for at most calmReadings,
-	// so that a node that is busy with other work still serves the line.
-	calmInterval = time.Millisecond
-	calmReadings = 16
-)
+// Portion is the number of waiters for each processor that are woken in one lap.
+const Portion = 16
+
+// Lap returns once the process has got round to the input and the goroutines that were ready at the call. That takes
+// microseconds on an idle node, and otherwise as long as a client waits. It returns the number of processors, and is safe
+// from any goroutine.
+type Lap func() (processors int)
 
 // Waker is what waits in a Line.
 type Waker interface {
@@ -30,7 +23,7 @@ type Waiter struct {
 
 // Line has the waiters that are yet to be woken, in lanes with keys of type K.
 type Line[K comparable] struct {
-	gauge func() (runnable, processors int)
+	lap Lap
 
 	mu    sync.Mutex
 	lanes map[K][]*Waiter // no lane is empty
@@ -40,13 +33,12 @@ type Line[K comparable] struct {
 	running bool
 }
 
-// New returns an empty Line. gauge returns the number of goroutines that wait for a processor, and of the
-// processors. If gauge is nil, so is the result, which wakes every waiter at once.
-func New[K comparable](gauge func() (runnable, processors int)) *Line[K] {
-	if gauge == nil {
+// New returns an empty Line. If lap is nil, so is the result, which wakes every waiter at once.
+func New[K comparable](lap Lap) *Line[K] {
+	if lap == nil {
 		return nil
 	}
-	return &Line[K]{gauge: gauge, lanes: map[K][]*Waiter{}, spare: Portion}
+	return &Line[K]{lap: lap, lanes: map[K][]*Waiter{}, spare: Portion}
 }
 
 // Add calls waker.Wake now or later. If place still waits from an earlier call, that wake-up serves both.
@@ -81,7 +73,7 @@ func (l *Line[K]) enqueue(lane K, place *Waiter, waker Waker) (waits bool) {
 // run wakes portions until nobody waits.
 func (l *Line[K]) run() {
 	for {
-		for spare := Portion * l.awaitCalm(); spare > 0; spare-- {
+		for spare := Portion * l.lap(); spare > 0; spare-- {
 			waker := l.next(spare)
 			if waker == nil {
 				return
@@ -89,18 +81,6 @@ func (l *Line[K]) run() {
 			waker.Wake()
 		}
 	}
-}
-
-// awaitCalm waits until the next portion is due.
-func (l *Line[K]) awaitCalm() (processors int) {
-	for range calmReadings {
-		time.Sleep(calmInterval)
-		var runnable int
-		if runnable, processors = l.gauge(); runnable <= calmRunnable*processors {
-			break
-		}
-	}
-	return processors
 }
 
 // next removes the waiter whose turn it is. If there is none, it returns nil and keeps the rest of the

@@ -20,40 +20,40 @@ func (c *counter) after(pause time.Duration) int {
 	return int(c.Load())
 }
 
-func idle() (runnable, processors int) { return 0, 1 }
+const lapTime = 10 * time.Millisecond
 
-func TestWaitersAreWokenInPortionsAsTheProcessorsAllow(t *testing.T) {
-	const waiters = 20 * Portion
+func slowLap() (processors int) {
+	time.Sleep(lapTime)
+	return 1
+}
+
+func TestOnePortionIsWokenInEachLapHoweverLongThatTakes(t *testing.T) {
+	const laps = 5
 	replay.Test(t, func(t *testing.T) {
-		var runnable atomic.Int32
-		runnable.Store(1000)
-		l := New[string](func() (int, int) { return int(runnable.Load()), 1 })
+		ended := make(chan int)
+		l := New[string](func() (processors int) { return <-ended })
 		var woken counter
-		for range waiters {
+		for range 2 * laps * Portion {
 			l.Add("fleet", &Waiter{}, &woken)
 		}
-		if n := woken.after(calmReadings*calmInterval - 1); n != Portion {
-			t.Errorf("a busy node has woken %d at once", n)
-		}
-		if n := woken.after(1); n != 2*Portion {
-			t.Errorf("a node that stays busy has woken %d, want a second portion", n)
-		}
-		runnable.Store(0)
-		if n := woken.after(waiters / Portion * calmInterval); n != waiters {
-			t.Errorf("an idle node has woken only %d", n)
+		for lap := range laps {
+			if n := woken.after(time.Hour); n != (1+2*lap)*Portion {
+				t.Errorf("%d were woken in %d laps on two processors", n, lap)
+			}
+			ended <- 2
 		}
 	})
 }
 
 func TestAnotherLaneIsInTheNextPortion(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
-		l := New[string](idle)
+		l := New[string](slowLap)
 		var fleet, neighbour counter
 		for range 20 * Portion {
 			l.Add("fleet", &Waiter{}, &fleet)
 		}
 		l.Add("neighbour", &Waiter{}, &neighbour)
-		if neighbour.after(calmInterval) != 1 {
+		if neighbour.after(lapTime) != 1 {
 			t.Error("the neighbour still waits")
 		}
 		fleet.after(time.Second)
@@ -62,7 +62,7 @@ func TestAnotherLaneIsInTheNextPortion(t *testing.T) {
 
 func TestAWaiterIsWokenOnceAfterItsLastAdd(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
-		l := New[string](idle)
+		l := New[string](slowLap)
 		var woken counter
 		var place Waiter
 		for range 3 * Portion {
@@ -80,7 +80,7 @@ func TestAWaiterIsWokenOnceAfterItsLastAdd(t *testing.T) {
 
 func TestWaitingAllocatesNothing(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
-		l := New[string](idle)
+		l := New[string](slowLap)
 		var woken counter
 		places := make([]Waiter, 1001)
 		add := func() {

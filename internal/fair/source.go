@@ -1,6 +1,7 @@
 package fair
 
 import (
+	"hash/fnv"
 	"net"
 	"net/netip"
 )
@@ -16,6 +17,13 @@ func SourceOf(peer net.Addr) Source { return SourceOfIP(IPOf(peer)) }
 func SourceOfIP(ip netip.Addr) Source {
 	source, _ := ip.Prefix(min(ip.BitLen(), 64)) // zero for the zero Addr
 	return source
+}
+
+// SourceOfName returns a source for clients that take turns by a name, such as their vhost's.
+func SourceOfName(name string) Source {
+	hash := fnv.New128a()
+	_, _ = hash.Write([]byte(name))
+	return netip.PrefixFrom(netip.AddrFrom16([16]byte(hash.Sum(nil))), 128)
 }
 
 // IPOf returns a peer's IP address. For a peer without one it returns the zero Addr, which is not a

@@ -2,6 +2,7 @@ package fair
 
 import (
 	"container/list"
+	"math"
 	"sync"
 	"time"
 )
@@ -43,6 +44,11 @@ func NewTurns(capacity int) *Turns { return &Turns{capacity: capacity, perSource
 
 // NewSingleTurns is NewTurns for turns that may last minutes. Each source holds at most one.
 func NewSingleTurns(capacity int) *Turns { return &Turns{capacity: capacity, perSource: 1} }
+
+// NewTurnsForEach returns Turns of which each source can hold so many, whatever the others hold.
+func NewTurnsForEach(perSource int) *Turns {
+	return &Turns{capacity: math.MaxInt, perSource: perSource}
+}
 
 // Capacity returns the number of turns that can be held at once.
 func (t *Turns) Capacity() int { return t.capacity }

@@ -68,11 +68,11 @@ func mqttShort(n uint16) []byte { return []byte{byte(n >> 8), byte(n)} }
 func mqttText(s string) []byte { return append(mqttShort(uint16(len(s))), s...) }
 
 // dialSpread connects from one of several loopback addresses. From a single address, Linux takes
-// milliseconds to find a free port once half of them are in use.
+// milliseconds to find a free port once half of them are in use. It leaves 127.0.0.1 to other clients.
 func dialSpread(address string) (net.Conn, error) {
 	const addresses = 16
 	dialer := net.Dialer{
-		Timeout: harness.Timeout, KeepAlive: -1, LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1+rand.N[byte](addresses))},
+		Timeout: harness.Timeout, KeepAlive: -1, LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2+rand.N[byte](addresses))},
 		Control: func(_, _ string, socket syscall.RawConn) (err error) {
 			choosePortLater := func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1) }
 			failed := socket.Control(choosePortLater)

@@ -41,8 +41,7 @@ func TestALargeFleet(t *testing.T) {
 	}
 	small, large := runFleet(t, *fleetDevices/10), runFleet(t, *fleetDevices)
 	var report strings.Builder
-	report.WriteString("| Devices | Phase | Seconds | CPU per device, µs | Memory, MB | Longest wait, ms: ")
-	report.WriteString(strings.Join(probeKinds[:], " | ") + " |\n|---|---|---|---|---|---|---|---|---|\n")
+	report.WriteString("| Devices | Phase | Seconds | CPU per device, µs | Memory, MB |" + waitsHeading(5))
 	for _, p := range slices.Concat(small, large) {
 		report.WriteString(p.row())
 	}
@@ -53,9 +52,7 @@ func TestALargeFleet(t *testing.T) {
 		if p.compared && growth > fleetGrowthMax {
 			t.Errorf("%s: the CPU time for each device has grown more than %.1f times", p.name, fleetGrowthMax)
 		}
-		if wait := slices.Max(p.waits[:]); wait > tenantGoal {
-			t.Errorf("%s: the other vhost has waited %v", p.name, wait)
-		}
+		p.waits.check(t, p.name)
 	}
 }
 
@@ -66,17 +63,13 @@ type fleetPhase struct {
 	compared     bool // fleetGrowthMax applies
 	began, ended time.Time
 	cpuEach      time.Duration
-	resident     int                            // bytes at the end
-	waits        [len(probeKinds)]time.Duration // the neighbour's longest
+	resident     int // bytes at the end
+	waits        waits
 }
 
 func (p fleetPhase) row() string {
-	row := fmt.Sprintf("| %d | %s | %.1f | %d | %d |",
-		p.devices, p.name, p.ended.Sub(p.began).Seconds(), p.cpuEach.Microseconds(), p.resident/1e6)
-	for _, wait := range p.waits {
-		row += fmt.Sprintf(" %d |", wait.Milliseconds())
-	}
-	return row + "\n"
+	return fmt.Sprintf("| %d | %s | %.1f | %d | %d |",
+		p.devices, p.name, p.ended.Sub(p.began).Seconds(), p.cpuEach.Microseconds(), p.resident/1e6) + p.waits.cells()
 }
 
 // largeFleet is a node with devices that have persistent sessions. The oldest stay connected.
@@ -113,7 +106,7 @@ func runFleet(t *testing.T, devices int) []fleetPhase {
 
 	probes := stopNeighbour()
 	for i, p := range f.phases {
-		f.phases[i].waits = longestWaits(probes, p.began, p.ended)
+		f.phases[i].waits = waitsOf(probes, p.began, p.ended)
 	}
 	return f.phases
 }

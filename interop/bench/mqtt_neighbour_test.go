@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -28,10 +29,12 @@ const neighbourVariable = "UNDERSTUDY_BENCH_NEIGHBOUR"
 const (
 	probePause = 10 * time.Millisecond
 	probeDelay = 20 * time.Millisecond // a TTL, and the delay of a delayed message
+	// connectRoundTrips is how often a client waits for the node while it connects and closes again.
+	connectRoundTrips = 5
 )
 
 // probeKinds are the names of the neighbour's measurements, and of their queues.
-var probeKinds = [...]string{"confirm", "dead-letter", "delayed", "will"}
+var probeKinds = [...]string{"confirm", "dead-letter", "delayed", "will", "connect"}
 
 // probe is one measurement of the neighbour.
 type probe struct {
@@ -101,6 +104,18 @@ func newProber(url, mqtt, name string) func() (due time.Time) {
 		check(ch.ExchangeDeclare(name, "x-delayed-message", true, false, false, false, amqp.Table{"x-delayed-type": "fanout"}))
 		check(ch.QueueBind(name, "", name, false, nil))
 		return timed(name, "", amqp.Table{"x-delay": probeDelay.Milliseconds()})
+	case "connect":
+		return func() time.Time {
+			due := time.Now()
+			c, err := amqp.Dial(url)
+			for err != nil && time.Since(due) < harness.Timeout { // the node may be at its limit of open files
+				time.Sleep(reconnectDelay)
+				c, err = amqp.Dial(url)
+			}
+			check(err)
+			check(c.Close())
+			return due
+		}
 	case "will":
 		check(ch.QueueBind(name, name, "amq.topic", false, nil))
 		return func() time.Time {
@@ -171,12 +186,57 @@ func startNeighbour(t *testing.T, n *harness.Node) (stop func() []probe) {
 	return stop
 }
 
-// longestWaits returns the longest wait of each kind among the probes that overlap a period.
-func longestWaits(probes []probe, began, ended time.Time) (waits [len(probeKinds)]time.Duration) {
+// waits is what the neighbour has measured in a period.
+type waits struct {
+	confirm time.Duration                  // the 99th percentile
+	longest [len(probeKinds)]time.Duration // of each kind
+}
+
+// waitsOf sums up the probes that overlap a period. A late confirm also stands for those that were due meanwhile, because
+// a stall would otherwise count only once.
+func waitsOf(probes []probe, began, ended time.Time) (w waits) {
+	var confirms []time.Duration
 	for _, p := range probes {
-		if p.arrived.After(began) && p.due.Before(ended) {
-			waits[p.kind] = max(waits[p.kind], p.arrived.Sub(p.due))
+		if !p.arrived.After(began) || !p.due.Before(ended) {
+			continue
+		}
+		wait := p.arrived.Sub(p.due)
+		w.longest[p.kind] = max(w.longest[p.kind], wait)
+		for ; probeKinds[p.kind] == "confirm" && wait > 0; wait -= probePause {
+			confirms = append(confirms, wait)
 		}
 	}
-	return waits
+	if len(confirms) > 0 {
+		slices.Sort(confirms)
+		w.confirm = confirms[len(confirms)*99/100]
+	}
+	return w
+}
+
+// waitsHeading ends the heading of a Markdown table that has so many columns before those of waits.
+func waitsHeading(columns int) string {
+	return " Confirm p99, ms | Longest wait, ms: " + strings.Join(probeKinds[:], " | ") + " |\n" +
+		strings.Repeat("|---", columns+1+len(probeKinds)) + "|\n"
+}
+
+// cells ends a row of that table.
+func (w waits) cells() string {
+	cells := fmt.Sprintf(" %d |", w.confirm.Milliseconds())
+	for _, wait := range w.longest {
+		cells += fmt.Sprintf(" %d |", wait.Milliseconds())
+	}
+	return cells + "\n"
+}
+
+// check fails the test if the neighbour has waited too long during the named activity.
+func (w waits) check(t *testing.T, during string) {
+	for kind, wait := range w.longest {
+		goal := tenantGoal
+		if probeKinds[kind] == "connect" {
+			goal *= connectRoundTrips
+		}
+		if wait > goal {
+			t.Errorf("%s: the other vhost has waited %v for a %s", during, wait, probeKinds[kind])
+		}
+	}
 }

@@ -189,6 +189,9 @@ func (s *Site) Submit(commands []byte, _ int) error {
 	return nil
 }
 
+// AwaitTurn implements session.Submitter.
+func (*Site) AwaitTurn(string, int) {}
+
 // SubmitLater implements session.Submitter.
 func (s *Site) SubmitLater(commands []byte, n int) error { return s.Submit(commands, n) }
 

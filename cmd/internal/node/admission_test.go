@@ -11,13 +11,20 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups/groupstest"
+	"github.com/understudy-mq/understudy/internal/crowd"
 )
+
+// busyLap lets 100 handshakes begin in a second.
+func busyLap() (processors int) {
+	time.Sleep(crowd.GatePortion * 10 * time.Millisecond)
+	return 1
+}
 
 func TestABusyNodePacesClientsAndAReturningOneGetsItsExclusiveQueue(t *testing.T) {
 	const clients = 150
 	simulate(t, func(t *testing.T) {
 		o := options(t, settings(t, 1))
-		o.Runnable = func() (goroutines, processors int) { return 1000, 1 }
+		o.Lap = busyLap
 		n := startWith(t, o)
 		ready(t, n)
 		connect := func(client int) net.Conn {
@@ -36,7 +43,7 @@ func TestABusyNodePacesClientsAndAReturningOneGetsItsExclusiveQueue(t *testing.T
 		for client := range clients {
 			sockets = append(sockets, connect(client))
 		}
-		if took := time.Since(began); took.Round(time.Second/2) != time.Second {
+		if took := time.Since(began); took.Round(time.Second/2) != 3*time.Second { // half of that is spent at the gate
 			t.Errorf("%d clients have connected in %v", clients, took)
 		}
 		for _, socket := range sockets {
@@ -53,7 +60,7 @@ func TestABusyNodePacesLostDevicesAndAReturningOneTakesItsSessionOver(t *testing
 		c := settings(t, 1)
 		c.MQTT = c.AMQP[:strings.LastIndex(c.AMQP, ":")] + ":0"
 		o := options(t, c)
-		o.Runnable = func() (goroutines, processors int) { return 1000, 1 }
+		o.Lap = busyLap
 		n := startWith(t, o)
 		ready(t, n)
 		connect := func(device int, wantAnswer string) net.Conn {

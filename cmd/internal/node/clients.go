@@ -99,7 +99,7 @@ func (n *Node) openClients() error {
 			},
 		},
 		Balancers:      listener.NewBalancers(balancers, n.log),
-		Runnable:       n.o.Runnable,
+		Lap:            n.o.Lap,
 		TurnsAway:      n.site.TurnsAway,
 		ConnectionsMax: n.ClientsMax,
 		Logger:         n.log,

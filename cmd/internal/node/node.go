@@ -50,6 +50,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/internal/crowd"
 	"github.com/understudy-mq/understudy/internal/damage"
 	"github.com/understudy-mq/understudy/internal/diskspace"
 	"github.com/understudy-mq/understudy/internal/limits"
@@ -91,8 +92,8 @@ type Options struct {
 	// Replaying is called before and during each replay for a search of the message history. May be
 	// nil.
 	Replaying func()
-	// Runnable sets the pace of new connections and of broadcasts: see amqp.Options.Runnable. May be nil.
-	Runnable func() (goroutines, processors int)
+	// Lap paces new connections, lost ones and broadcasts. May be nil.
+	Lap crowd.Lap
 	// Fatal ends the process, for example after a failed fsync.
 	Fatal func(error)
 	// Newer adds to the feature level that the node supports. Tests use it to simulate a newer

@@ -146,7 +146,7 @@ func (n *Node) newBroker() *session.Broker {
 		Timestamps:     n.cfg.Timestamps(),
 		Trace:          trace,
 		Published:      published,
-		Runnable:       n.o.Runnable,
+		Lap:            n.o.Lap,
 		Read: func(group, stream, offset uint64, since int64) session.Reader {
 			return n.readers.Read(group, stream, offset, since) // openSite creates the readers
 		},

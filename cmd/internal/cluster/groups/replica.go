@@ -57,6 +57,13 @@ func (r *Replica) Local() bool {
 // IsNew reports whether an entry was added to the log after this process started.
 func (r *Replica) IsNew(index uint64) bool { return r.Raft() != nil && index > r.lastAtStart }
 
+// AwaitTurn implements session.Submitter.
+func (r *Replica) AwaitTurn(vhost string, bytes int) {
+	if g := r.Raft(); g != nil {
+		g.AwaitTurn(vhost, bytes)
+	}
+}
+
 // Submit implements session.Submitter.
 func (r *Replica) Submit(commands []byte, n int) error {
 	if g := r.Raft(); g != nil {

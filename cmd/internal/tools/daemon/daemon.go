@@ -155,13 +155,17 @@ func start(o node.Options, signals chan os.Signal) (*node.Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	track, err := process.NewTrack()
+	if err != nil {
+		return nil, err
+	}
 	var crashFileErr error
 	o.FS = fs
 	o.Boot = boot(o.Config.Data)
 	o.Export = losttail.Export
 	o.Opened = func() { crashFileErr = process.RecordCrashes(fs, o.Config.Data, o.Logger) }
 	o.MemoryLimitChanged = process.RaiseMemoryLimit
-	o.Runnable = process.Runnable
+	o.Lap = track.Lap
 	o.TuneStore = func(s *store.Options) { fitStore(s, memoryAlarm(o.Config)) }
 	o.TuneRaft = fitReplication(memoryAlarm(o.Config))
 	o.MemoryLimitReloaded = process.SetMemoryLimit
