@@ -1,7 +1,6 @@
 package amqp
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -25,11 +24,12 @@ const (
 	STOMP = "stomp"
 )
 
-// frontEnds are the protocols that have listeners of their own, and no protocol header.
+// frontEnds are the protocols that have listeners of their own.
 var frontEnds = map[string]struct {
-	speak        speaker
+	speak        speaker  // nil if the client's protocol header decides
 	subprotocols []string // of WebSocket
 }{
+	AMQP: {subprotocols: []string{"amqp", "AMQPWSB10"}},
 	MQTT: {
 		subprotocols: []string{"mqtt", "mqttv3.1"},
 		speak:        mqtt.New,
@@ -44,14 +44,14 @@ var frontEnds = map[string]struct {
 type Port struct {
 	Protocol  string
 	TLS       *tls.Config // nil for no TLS
-	WebSocket *WebSocket  // nil for no WebSocket; only for MQTT and STOMP
+	WebSocket *WebSocket  // nil for no WebSocket
 	// Adjust changes a copy of Options.Endpoint for the listener's clients. It may be nil.
 	Adjust func(*endpoint.Options)
 }
 
 // WebSocket configures a WebSocket listener.
 type WebSocket struct {
-	Path string // default /ws
+	Path string // "" accepts every path
 	// Origins are the origins whose pages may connect, in addition to the host of the request. An
 	// element is SCHEME://HOST[:PORT] in lower case, whose host may begin with "*.", or "*" for all.
 	Origins []string
@@ -101,20 +101,28 @@ func (s *Server) openAMQP(nc net.Conn, o *endpoint.Options, since time.Time) *en
 // open returns the endpoint of a client whose TLS handshake, if any, is complete, or nil on
 // failure. The handshake's timeout runs from since.
 func (s *Server) open(nc net.Conn, p *servedPort, o *endpoint.Options, since time.Time) *endpoint.Conn {
+	if p.WebSocket != nil {
+		if nc = s.upgrade(nc, p, since.Add(o.HandshakeTimeout)); nc == nil {
+			return nil
+		}
+	}
 	if p.Protocol == AMQP {
 		return s.openAMQP(nc, o, since)
 	}
-	front := frontEnds[p.Protocol]
-	if p.WebSocket == nil {
-		return endpoint.NewConn(nc, since, o, front.speak)
-	}
-	_ = nc.SetDeadline(since.Add(o.HandshakeTimeout))
+	return endpoint.NewConn(nc, since, o, frontEnds[p.Protocol].speak)
+}
+
+// upgrade answers a client's WebSocket handshake, and returns the stream of its messages, or nil on failure.
+func (s *Server) upgrade(nc net.Conn, p *servedPort, until time.Time) net.Conn {
+	_ = nc.SetDeadline(until)
 	upgraded, err := websocket.Upgrade(nc, websocket.Options{
-		Path:         cmp.Or(p.WebSocket.Path, "/ws"),
-		Subprotocols: front.subprotocols,
+		Path:         p.WebSocket.Path,
+		Subprotocols: frontEnds[p.Protocol].subprotocols,
 		Origins:      p.WebSocket.Origins,
 		Strict:       p.Protocol == MQTT,
 		Text:         p.WebSocket.Text,
+		// AMQP also reaches the HTTP API, so any page that a browser on this host opens could be an administrator as guest.
+		HideLoopback: p.Protocol == AMQP,
 	})
 	if err != nil {
 		level := slog.LevelInfo
@@ -125,5 +133,5 @@ func (s *Server) open(nc net.Conn, p *servedPort, o *endpoint.Options, since tim
 		return nil
 	}
 	_ = nc.SetDeadline(time.Time{})
-	return endpoint.NewConn(upgraded, since, o, front.speak)
+	return upgraded
 }

@@ -19,6 +19,7 @@ func New(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 	receiver := newReceiver(opts, c.Log(), c, c.Outbox(), sh)
 	sender := newSender(opts, c.Log(), sh, c.Session, c.Announce, c)
 	sender.reports.Socket = c
+	sender.wholeFrames = c.WebSocket()
 	receiver.readers, sender.readers = c.Readers(), c.Readers()
 	sender.traced = c.Traced()
 	return endpoint.Protocol{

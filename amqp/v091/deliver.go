@@ -130,7 +130,7 @@ func (s *sender) propertiesMax() int {
 func (s *sender) body(channel uint16, parts [][]byte) {
 	s.buf = wire.AppendHeader(s.buf, channel, classBasic, s.record.BodySize, s.record.Properties)
 	limit := int(s.shared.FrameMax.Load()) - wire.FrameOverhead
-	if s.record.BodySize >= uncopiedFrameBytes && limit >= uncopiedFrameBytes {
+	if s.record.BodySize >= uncopiedFrameBytes && limit >= uncopiedFrameBytes && !s.wholeFrames {
 		s.uncopied(channel, append(parts, s.record.Body), limit)
 		return
 	}

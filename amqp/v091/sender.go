@@ -46,6 +46,8 @@ type sender struct {
 	hostsTLS bool
 	announce func(queue string, properties, body []byte) // publishes the broker's own message
 	w        socket
+	// wholeFrames is set for WebSocket, where each write is a message, and some clients cannot join the parts of a frame.
+	wholeFrames bool
 
 	buf []byte
 	err error // the first write error

@@ -110,8 +110,8 @@ extraSecrets: {}
 #   settings: {memory-high: 50%, max-message-bytes: 64MiB, log-format: json}
 # With tls.clientSecret, these settings admit only TLS clients with a certificate from the Secret's ca.crt:
 #   settings: {tls-ca: /etc/understudy/client/ca.crt, tls-require-client-cert: true}
-# These settings turn on MQTT and STOMP, and add their ports to the Services and the NetworkPolicy:
-#   settings: {mqtt: "on", web-stomp: "on"}
+# These settings turn on MQTT, STOMP and WebSocket, and add their ports to the Services and the NetworkPolicy:
+#   settings: {mqtt: "on", web-stomp: "on", web-amqp: "on"}
 # The ports of extra-listeners need networkPolicy.extraPorts and a Service of your own.
 settings: {}
 

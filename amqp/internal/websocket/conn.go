@@ -27,6 +27,7 @@ const (
 // Write.
 type Conn struct {
 	net.Conn
+	peer                   net.Addr
 	refusesText, sendsText bool
 
 	in     *bufio.Reader
@@ -43,6 +44,9 @@ type Conn struct {
 
 // Transport returns the TCP or TLS connection that carries the frames.
 func (c *Conn) Transport() net.Conn { return c.Conn }
+
+// RemoteAddr returns the client's address; see Options.HideLoopback.
+func (c *Conn) RemoteAddr() net.Addr { return c.peer }
 
 // Read blocks until it has some payload, and then adds the frames that have already arrived.
 func (c *Conn) Read(b []byte) (n int, err error) {

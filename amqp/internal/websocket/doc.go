@@ -1,4 +1,4 @@
-// Package websocket carries a byte stream in WebSocket messages (RFC 6455), for MQTT and STOMP.
+// Package websocket carries a byte stream in WebSocket messages (RFC 6455), for AMQP, MQTT and STOMP.
 //
 // It uses the handshake and the frame headers of github.com/gobwas/ws. The connection types of
 // WebSocket libraries fail permanently after a read deadline, with which package endpoint wakes its

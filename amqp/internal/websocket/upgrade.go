@@ -24,7 +24,7 @@ const (
 
 // Options say which clients are accepted.
 type Options struct {
-	Path         string
+	Path         string // "" accepts every path
 	Subprotocols []string
 	// Origins are the allowed origins of pages, in addition to the host of the request. An element is
 	// SCHEME://HOST[:PORT], whose host may begin with "*.", or "*" for all origins.
@@ -33,7 +33,13 @@ type Options struct {
 	Strict bool
 	// Text sends valid UTF-8 in text messages instead of binary ones.
 	Text bool
+	// HideLoopback reports the address 0.0.0.0 for a request over loopback that a proxy has passed on, or
+	// whose page has not come from a loopback address. Such a client cannot log in as a loopback user.
+	HideLoopback bool
 }
+
+// proxyHeaders show that a proxy has passed a request on.
+var proxyHeaders = []string{"forwarded", "x-forwarded-for", "x-real-ip", "via"}
 
 // Upgrade answers a client's HTTP request. The caller sets the deadline, and closes nc after an
 // error.
@@ -57,8 +63,13 @@ func Upgrade(nc net.Conn, o Options) (*Conn, error) {
 	case err != nil:
 		return nil, err
 	}
+	peer := nc.RemoteAddr()
+	if tcp, ok := peer.(*net.TCPAddr); ok && tcp.IP.IsLoopback() && o.HideLoopback && r.foreign {
+		peer = &net.TCPAddr{IP: net.IPv4zero, Port: tcp.Port}
+	}
 	return &Conn{
 		Conn:        nc,
+		peer:        peer,
 		in:          bufio.NewReaderSize(nc, readAheadBytes),
 		state:       ws.StateServerSide,
 		refusesText: o.Strict,
@@ -73,6 +84,7 @@ type request struct {
 	path, host string
 	origins    []string
 	agreed     bool // a subprotocol is chosen
+	foreign    bool // a proxy has passed it on, or its page is not from a loopback address
 }
 
 func (r *request) noteTarget(uri []byte) error {
@@ -86,10 +98,24 @@ func (r *request) noteHost(host []byte) error {
 }
 
 func (r *request) noteHeader(key, value []byte) error {
-	if strings.EqualFold(string(key), "Origin") {
-		r.origins = append(r.origins, strings.ToLower(string(value)))
+	switch name := strings.ToLower(string(key)); {
+	case name == "origin":
+		origin := strings.ToLower(string(value))
+		r.origins = append(r.origins, origin)
+		r.foreign = r.foreign || !platform.IsLoopback(hostOf(origin))
+	case slices.Contains(proxyHeaders, name):
+		r.foreign = true
 	}
 	return nil
+}
+
+// hostOf returns the host name of an origin, or "" if it has none.
+func hostOf(origin string) string {
+	page, err := url.Parse(origin)
+	if err != nil {
+		return ""
+	}
+	return page.Hostname()
 }
 
 func (r *request) offer(subprotocol []byte) bool {
@@ -98,7 +124,7 @@ func (r *request) offer(subprotocol []byte) bool {
 }
 
 func (r *request) check() (ws.HandshakeHeader, error) {
-	if strings.TrimSuffix(r.path, "/") != strings.TrimSuffix(r.Path, "/") {
+	if r.Path != "" && strings.TrimSuffix(r.path, "/") != strings.TrimSuffix(r.Path, "/") {
 		return nil, refusal(http.StatusNotFound, "the path %.100q is not served: connect to %s", r.path, r.Path)
 	}
 	for _, origin := range r.origins {
@@ -117,10 +143,9 @@ func refusal(status int, format string, args ...any) error {
 }
 
 func (r *request) allows(origin string) bool {
-	if page, err := url.Parse(origin); err == nil && page.Hostname() != "" {
-		if page.Hostname() == r.host || (platform.IsLoopback(page.Hostname()) && platform.IsLoopback(r.host)) {
-			return true
-		}
+	page := hostOf(origin)
+	if (page != "" && page == r.host) || (platform.IsLoopback(page) && platform.IsLoopback(r.host)) {
+		return true
 	}
 	return slices.ContainsFunc(r.Origins, func(allowed string) bool {
 		before, after, wild := strings.Cut(allowed, "*")

@@ -48,6 +48,8 @@ func (s *script) Write(b []byte) (int, error) {
 	return s.out.Write(b)
 }
 
+func (*script) RemoteAddr() net.Addr { return nil }
+
 func (*script) SetWriteDeadline(time.Time) error { return nil }
 
 func handshake(o Options, path string, headers ...string) (*Conn, *script, error) {

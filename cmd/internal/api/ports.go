@@ -21,6 +21,8 @@ type ClientPort struct {
 var ClientPorts = []ClientPort{
 	{"amqp", "amqp", "amqp", "AMQP", "5672", "", false, false},
 	{"amqps", "amqp/ssl", "amqp", "AMQP over TLS", "5671", "", true, false},
+	{"web-amqp", "http/web-amqp", "amqp", "AMQP over WebSocket", "15678", "", false, true},
+	{"web-amqps", "https/web-amqp", "amqp", "AMQP over WebSocket with TLS", "15677", "", true, true},
 	{"mqtt", "mqtt", "mqtt", "MQTT", "1883", "rabbitmq_mqtt", false, false},
 	{"mqtts", "mqtt/ssl", "mqtt", "MQTT over TLS", "8883", "rabbitmq_mqtt", true, false},
 	{"web-mqtt", "http/web-mqtt", "mqtt", "MQTT over WebSocket", "15675", "rabbitmq_web_mqtt", false, true},

@@ -145,6 +145,8 @@ type STOMPSettings struct {
 
 // WebSettings configure the WebSocket listeners.
 type WebSettings struct {
+	WebAMQP        string `yaml:"web-amqp" as:"optional"`
+	WebAMQPS       string `yaml:"web-amqps" as:"optional"`
 	WebMQTTPath    string `yaml:"web-mqtt-path"`
 	WebSTOMPPath   string `yaml:"web-stomp-path"`
 	WebSTOMPFrames string `yaml:"web-stomp-frames" as:"choice"`

@@ -86,6 +86,9 @@ func (c *Config) bindSTOMP(f *pflag.FlagSet) {
 }
 
 func (c *Config) bindWebSocket(f *pflag.FlagSet) {
+	f.StringVar(&c.WebAMQP, "web-amqp", c.WebAMQP, "listen address for AMQP 0-9-1 and 1.0 over WebSocket, or on for :15678 (off by default)")
+	f.StringVar(&c.WebAMQPS, "web-amqps", c.WebAMQPS,
+		"listen address for AMQP over WebSocket with TLS, or on for :15677 (off by default)")
 	f.StringVar(&c.WebMQTTPath, "web-mqtt-path", c.WebMQTTPath, "URL path of MQTT over WebSocket")
 	f.StringVar(&c.WebSTOMPPath, "web-stomp-path", c.WebSTOMPPath, "URL path of STOMP over WebSocket")
 	f.StringVar(&c.WebSTOMPFrames, "web-stomp-frames", c.WebSTOMPFrames,
@@ -150,8 +153,8 @@ func (c Config) checkWebSocket(f *Faults) {
 	}
 	if (c.WebTLSCert == "") != (c.WebTLSKey == "") {
 		f.add("web-tls-cert", "must be set together with --web-tls-key")
-	} else if c.WebTLSCert != "" && c.WebMQTTS == "" && c.WebSTOMPS == "" {
-		f.add("web-tls-cert", "has no effect without --web-mqtts or --web-stomps: set one of them to on")
+	} else if c.WebTLSCert != "" && cmp.Or(c.WebAMQPS, c.WebMQTTS, c.WebSTOMPS) == "" {
+		f.add("web-tls-cert", "has no effect without --web-amqps, --web-mqtts or --web-stomps: set one of them to on")
 	}
 }
 

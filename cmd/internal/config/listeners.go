@@ -25,7 +25,7 @@ func (c Config) Extra() (all []Listener) {
 // Address returns the listen address of a kind of listener, or "" if it is off.
 func (c Config) Address(p api.ClientPort) string {
 	return map[string]string{
-		"amqp": c.AMQP, "amqps": c.AMQPS,
+		"amqp": c.AMQP, "amqps": c.AMQPS, "web-amqp": c.WebAMQP, "web-amqps": c.WebAMQPS,
 		"mqtt": c.MQTT, "mqtts": c.MQTTS, "web-mqtt": c.WebMQTT, "web-mqtts": c.WebMQTTS,
 		"stomp": c.STOMP, "stomps": c.STOMPS, "web-stomp": c.WebSTOMP, "web-stomps": c.WebSTOMPS,
 	}[p.Setting]

@@ -140,7 +140,8 @@ func withAllDoors(t *testing.T, change func(*config.Config), test func(t *testin
 		c.LinkServeTokenFile = filepath.Join(t.TempDir(), "token")
 		wantSuccess(t, os.WriteFile(c.LinkServeTokenFile, []byte(strings.Repeat("t", 32)), 0o600))
 		for _, address := range []*string{
-			&c.AMQPS, &c.MQTT, &c.MQTTS, &c.WebMQTT, &c.WebMQTTS, &c.STOMP, &c.STOMPS, &c.WebSTOMP, &c.WebSTOMPS, &c.Metrics, &c.MetricsTLS,
+			&c.AMQPS, &c.WebAMQP, &c.WebAMQPS, &c.MQTT, &c.MQTTS, &c.WebMQTT, &c.WebMQTTS,
+			&c.STOMP, &c.STOMPS, &c.WebSTOMP, &c.WebSTOMPS, &c.Metrics, &c.MetricsTLS,
 		} {
 			*address = "127.0.0.1:0"
 		}

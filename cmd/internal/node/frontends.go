@@ -21,6 +21,10 @@ func (n *Node) clientPort(kind api.ClientPort) amqp.Port {
 	}
 	web := &amqp.WebSocket{Origins: n.cfg.Origins()}
 	switch kind.Protocol {
+	case amqp.AMQP:
+		if kind.WebSocket {
+			p.Adjust = withoutHosts
+		}
 	case amqp.MQTT:
 		web.Path = n.cfg.WebMQTTPath
 		p.Adjust = n.adjustMQTT
@@ -33,6 +37,12 @@ func (n *Node) clientPort(kind api.ClientPort) amqp.Port {
 		p.WebSocket = web
 	}
 	return p
+}
+
+// withoutHosts keeps the nodes' AMQP addresses from WebSocket clients. One that adopted them could not reconnect.
+func withoutHosts(o *endpoint.Options) {
+	o.Hosts = func() []string { return nil }
+	o.SiteHosts = func(bool) []string { return nil }
 }
 
 func (n *Node) adjustMQTT(o *endpoint.Options) {

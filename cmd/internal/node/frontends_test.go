@@ -22,7 +22,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
-// frontEnd is a listener for MQTT or STOMP of a node in simulated time.
+// frontEnd is a listener for MQTT, STOMP or WebSocket of a node in simulated time.
 type frontEnd struct {
 	api.ClientPort
 	t      *testing.T
@@ -60,7 +60,7 @@ func onEveryTransport(t *testing.T, part string, change func(*config.Config), te
 			nodetest.Call(t, n, "PUT", "/api/permissions/iot/"+user, `{"configure":".*","write":".*","read":".*"}`, 201)
 		}
 		for _, p := range api.ClientPorts {
-			if p.Plugin != "" && strings.Contains(p.Name, part) {
+			if p.Setting != "amqp" && c.Address(p) != "" && strings.Contains(p.Name, part) {
 				test(frontEnd{
 					p, t, n, &tls.Config{RootCAs: authority.Pool(), ServerName: "localhost", Certificates: []tls.Certificate{pair}},
 				})

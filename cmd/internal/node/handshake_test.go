@@ -33,7 +33,11 @@ func TestAStalledHandshakeEndsAfterItsConfiguredTimeout(t *testing.T) {
 				if kind.Protocol != "amqp" {
 					continue
 				}
-				for _, sent := range []string{"AM", d.greeting} {
+				starts := []string{"AM", d.greeting}
+				if kind.WebSocket {
+					starts = []string{"GE", upgradeRequest}
+				}
+				for _, sent := range starts {
 					conn := d.dial(t, visitorIP, "")
 					if kind.TLS {
 						conn = tls.Client(conn, d.tls)
@@ -44,6 +48,9 @@ func TestAStalledHandshakeEndsAfterItsConfiguredTimeout(t *testing.T) {
 		})
 	}
 }
+
+const upgradeRequest = "GET /ws HTTP/1.1\r\nHost: node\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n" +
+	"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"
 
 // checkStalled sends the start of a handshake, and checks when the node closes the connection.
 func (d door) checkStalled(t *testing.T, conn net.Conn, sent string, want time.Duration) {

@@ -74,9 +74,10 @@ annotations: {{ toJson . }}
 {{ if and $protected (not .Values.secret) (not .Values.tls.adminSecret) }}true{{ end }}
 {{- end }}
 
-{{/* A YAML map from each listener for MQTT or STOMP that the settings turn on to its port. */}}
+{{/* A YAML map from each listener for MQTT, STOMP or WebSocket that the settings turn on to its port. */}}
 {{- define "understudy.protocolPorts" -}}
 {{- $usual := dict "mqtt" 1883 "mqtts" 8883 "web-mqtt" 15675 "web-mqtts" 15676 "stomp" 61613 "stomps" 61614 "web-stomp" 15674 "web-stomps" 15673 }}
+{{- $usual = merge $usual (dict "web-amqp" 15678 "web-amqps" 15677) }}
 {{- range $key, $value := .Values.settings }}
 {{- $name := lower $key | replace "_" "-" }}
 {{- $text := $value | default "" | toString | lower }}

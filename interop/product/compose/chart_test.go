@@ -118,9 +118,10 @@ func TestTheChartEncryptsVolumesAndBackupsOnRequest(t *testing.T) {
 
 func TestTheServicesAndThePolicyHaveThePortsOfMQTTAndSTOMP(t *testing.T) {
 	settings := object{"mqtt": true, "web-mqtt": "on", "stomp": 61000, "web-stomp": ":8080", "mqtts": "off", "stomps": false}
+	settings["web-amqp"] = "on"
 	text, err := render(t, needed(object{"settings": settings, "proxies": object{"count": 1}}))
 	must(t, err)
-	for port, want := range map[int]int{1883: 3, 15675: 3, 61000: 3, 8080: 3, 8883: 0, 61614: 0} {
+	for port, want := range map[int]int{1883: 3, 15675: 3, 61000: 3, 8080: 3, 15678: 3, 15677: 0, 8883: 0, 61614: 0} {
 		if got := strings.Count(text, fmt.Sprintf("port: %d}", port)); got != want {
 			t.Errorf("port %d appears %d times, want %d", port, got, want)
 		}

@@ -1,4 +1,5 @@
-// Package page tests the web UI in a real browser (chromium on the PATH) against real nodes.
+// Package page tests the web UI, and AMQP over WebSocket, in a real browser (chromium on the PATH)
+// against real nodes.
 //
 // Guarantees: the browser reaches only this host. An exception, a console error, a violation of the
 // content security policy or a JavaScript dialog fails the test. The browser's sandbox is disabled

@@ -115,6 +115,7 @@ func (r *returning) missingFeatures() []usage {
 		}
 	}
 	needs(pluginDeduplication, listed("queue that deduplicates", (*queue).deduplicates))
+	needs("rabbitmq_web_amqp", connected("Web AMQP"))
 	needs("rabbitmq_mqtt", connected("MQTT"))
 	needs("rabbitmq_web_mqtt", connected("Web MQTT"))
 	needs("rabbitmq_stomp", connected("STOMP"))

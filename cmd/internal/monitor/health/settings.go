@@ -195,8 +195,8 @@ func plainClientPorts(f *Facts) []api.Problem {
 		ID:       api.ProblemPlainPort,
 		Severity: api.Warning,
 		Node:     f.name(),
-		What:     "A port for MQTT or STOMP is open without TLS on " + f.name(),
-		Why:      "AMQP clients must use TLS, but other clients can send the same passwords and messages unencrypted.",
+		What:     "A port for MQTT, STOMP or WebSocket is open without TLS on " + f.name(),
+		Why:      "The AMQP port requires TLS, but the clients of other ports can send the same passwords and messages unencrypted.",
 		Remedy:   "Move the clients to a TLS port, and set these settings to off: " + strings.Join(f.PlainPorts, ", ") + ".",
 	}}
 }
