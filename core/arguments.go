@@ -1,8 +1,6 @@
 package core
 
 import (
-	"slices"
-
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/core/message"
@@ -58,27 +56,6 @@ func compareArguments(what string, current, received []byte, keys []string) (Cod
 	}
 	old, _ := message.ParseTable(current)
 	return preconditionFailed(settings.Difference(what, old, wanted, keys))
-}
-
-// SplitArgumentsAt returns a queue's arguments without those that its type does not support, and the
-// names of the removed ones. A declare with them is refused at the feature level, but definitions
-// from other versions may contain them.
-func SplitArgumentsAt(level uint64, arguments []byte) (known []byte, unsupported []string) {
-	t := message.TableOf(arguments)
-	of := settings.TypeOf(t)
-	rejected := func(f message.Field) bool {
-		return of.Rejects(f.Key) || settings.CheckDeduplication(f, of, level) != ""
-	}
-	rest := slices.DeleteFunc(slices.Clone(t), rejected)
-	if len(rest) == len(t) {
-		return arguments, nil
-	}
-	for _, f := range t {
-		if rejected(f) {
-			unsupported = append(unsupported, f.Key)
-		}
-	}
-	return message.AppendTable(nil, rest), unsupported
 }
 
 // QueueType is the type of a queue with such arguments: "classic", "quorum" or "stream".

@@ -5,6 +5,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/lists"
 	"github.com/understudy-mq/understudy/core/internal/route"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/invariant"
@@ -242,13 +243,13 @@ func (m *Machine) removeBinding(v *vhost, b *binding) {
 	b.countArguments(-1)
 	b.disown()
 	delete(v.binding, b.identity)
-	if x := take(&v.bindings, b.at); x != nil {
+	if x := lists.Take(&v.bindings, b.at); x != nil {
 		x.at = b.at
 	}
-	if x := take(&b.source.from, b.atFrom); x != nil {
+	if x := lists.Take(&b.source.from, b.atFrom); x != nil {
 		x.atFrom = b.atFrom
 	}
-	if x := take(b.toList(), b.atTo); x != nil {
+	if x := lists.Take(b.toList(), b.atTo); x != nil {
 		x.atTo = b.atTo
 	}
 	b.gone = true
@@ -257,18 +258,4 @@ func (m *Machine) removeBinding(v *vhost, b *binding) {
 	if b.source.AutoDelete && len(b.source.from) == 0 {
 		m.doomed = append(m.doomed, b.source)
 	}
-}
-
-// take removes an element from an unordered list by moving the last one into its place. It returns
-// the moved element, or nil.
-func take[T any](list *[]*T, at int) *T {
-	l := *list
-	last := len(l) - 1
-	moved := l[last]
-	l[at], l[last] = moved, nil
-	*list = l[:last]
-	if at == last {
-		return nil
-	}
-	return moved
 }

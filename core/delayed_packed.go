@@ -4,6 +4,7 @@ import (
 	"iter"
 
 	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/lists"
 	"github.com/understudy-mq/understudy/core/internal/packed"
 	"github.com/understudy-mq/understudy/core/message"
 )
@@ -270,7 +271,7 @@ func (q *queue) listDelayed(x *delayed) {
 }
 
 func (q *queue) unlistDelayed(x *delayed) {
-	if moved := take(&q.delayed.list, x.atQueue); moved != nil {
+	if moved := lists.Take(&q.delayed.list, x.atQueue); moved != nil {
 		moved.atQueue = x.atQueue
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/lists"
 )
 
 // A node without a replica of the group cannot compute its clients' effects. A replica collects
@@ -132,7 +133,7 @@ func (f *Feeds) move(m *Machine, fx *Effects) {
 		}
 		return false, node != f.Self
 	}
-	divide(&fx.List, fx.begun, &f.others.List, func(e *Effect) (stays, goes bool) {
+	lists.Divide(&fx.List, fx.begun, &f.others.List, func(e *Effect) (stays, goes bool) {
 		switch {
 		case e.Session == 0 && !e.answersNode(): // for every node
 			return fx.Node == f.Self, e.Kind == EffectLink
@@ -141,27 +142,9 @@ func (f *Feeds) move(m *Machine, fx *Effects) {
 		}
 		return route(e.Node)
 	})
-	divide(&fx.Steps, f.from.steps, &f.others.Steps, func(x **Step) (bool, bool) { return route((*x).Node) })
-	divide(&fx.Events, f.from.events, &f.others.Events, func(x *Event) (bool, bool) { return route(x.Node) })
-	divide(&fx.Taps, f.from.taps, &f.others.Taps, func(x *Tap) (bool, bool) { return route(x.Node) })
-}
-
-// divide splits the elements of list[from:] by route: those for which it returns stays are kept,
-// and those for which it returns goes are appended to others.
-func divide[T any](list *[]T, from int, others *[]T, route func(*T) (stays, goes bool)) {
-	all, n := *list, from
-	for i := from; i < len(all); i++ {
-		stays, goes := route(&all[i])
-		if goes {
-			*others = append(*others, all[i])
-		}
-		if stays {
-			all[n] = all[i]
-			n++
-		}
-	}
-	clear(all[n:])
-	*list = all[:n]
+	lists.Divide(&fx.Steps, f.from.steps, &f.others.Steps, func(x **Step) (bool, bool) { return route((*x).Node) })
+	lists.Divide(&fx.Events, f.from.events, &f.others.Events, func(x *Event) (bool, bool) { return route(x.Node) })
+	lists.Divide(&fx.Taps, f.from.taps, &f.others.Taps, func(x *Tap) (bool, bool) { return route(x.Node) })
 }
 
 // brief sends the group's Summary to a node without a replica, unless the node has had one since it

@@ -46,3 +46,11 @@ const (
 
 // ParseSampling parses "follow", "off", or a fraction such as 0.01.
 func ParseSampling(text string) (s Sampling, ok bool) { return policies.ParseSampling(text) }
+
+// CheckReplicationMode returns an error unless a field table is a valid entry.ReplicationMode.Definition.
+func CheckReplicationMode(definition []byte) error { return policies.CheckMode(definition) }
+
+// SplitArgumentsAt returns a queue's arguments without those that a feature level refuses, and the names of those.
+func SplitArgumentsAt(level uint64, arguments []byte) ([]byte, []string) {
+	return settings.SplitArguments(level, arguments)
+}

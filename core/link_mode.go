@@ -1,7 +1,6 @@
 package core
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -87,29 +86,11 @@ func (m *View) clusterWaits() bool {
 // ReplicationMode returns the Definition of the group's entry.ReplicationMode.
 func (m *View) ReplicationMode() string { return m.header.ClusterMode }
 
-// CheckReplicationMode returns an error unless a field table is a valid entry.ReplicationMode.Definition.
-func CheckReplicationMode(definition []byte) error {
-	t, err := message.ParseTable(definition)
-	if err != nil {
-		return err
-	}
-	for _, f := range t {
-		if !slices.Contains(policies.ModeKeys, f.Key) {
-			return fmt.Errorf("unknown key '%s': the keys are %s, %s and %s",
-				f.Key, policies.KeyConfirm, policies.KeyMaxLag, policies.KeyOnLoss)
-		}
-	}
-	if _, ok := t.Get(policies.KeyConfirm); !ok {
-		return fmt.Errorf("the key '%s' is missing", policies.KeyConfirm)
-	}
-	return policies.CheckConfirm(t)
-}
-
 func (m *Machine) applyReplicationMode(x *entry.ReplicationMode) {
 	// Without the stamp, a node that lags in the system group would bring an earlier mode back.
 	outdated := x.AsOf < m.header.ModeAsOf
 	isDefault := x.Definition == DefaultMode && m.has(feature.SynchronousPairs)
-	invalid := x.Definition != "" && !isDefault && CheckReplicationMode([]byte(x.Definition)) != nil
+	invalid := x.Definition != "" && !isDefault && policies.CheckMode([]byte(x.Definition)) != nil
 	if !m.has(feature.ClusterReplicationMode) || outdated || invalid {
 		return
 	}

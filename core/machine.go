@@ -579,6 +579,8 @@ func (m *Machine) applyOnChannel(cmd entry.Command) {
 		m.applyRetainedDelete(x)
 	case *entry.Move:
 		m.applyMove(x)
+	case *entry.StreamTruncate:
+		m.applyStreamTruncate(x)
 	case *entry.Tally:
 		m.applyTally(x)
 	case *entry.Remove:

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/lists"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
 )
@@ -46,7 +47,7 @@ func (p *pulls) restock(q *queue) {
 		p.stocked = append(p.stocked, q)
 		q.stockedAt = int32(len(p.stocked))
 	case !has && q.stockedAt != 0:
-		if moved := take(&p.stocked, int(q.stockedAt-1)); moved != nil {
+		if moved := lists.Take(&p.stocked, int(q.stockedAt-1)); moved != nil {
 			moved.stockedAt = q.stockedAt
 		}
 		q.stockedAt = 0

@@ -95,6 +95,9 @@ func (m *Machine) drainLater(v *vhost) {
 	}
 }
 
+// Purging reports whether messages of a purge or a deletion are still referenced.
+func (m *View) Purging() bool { return len(m.draining) > 0 }
+
 // drain frees pending purges and deleted vhosts, one vhost after another, until the entry's budget
 // is spent.
 func (m *Machine) drain() {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/lists"
 )
 
 // This file finds the sessions that two clients use at once, for the operator. The findings are not
@@ -79,7 +80,7 @@ func (m *Machine) listConflict(c *conflict) {
 	}
 	if len(m.conflicts) == conflictsKept {
 		first := slices.MinFunc(m.conflicts, func(a, b *conflict) int { return cmp.Compare(a.Until, b.Until) })
-		take(&m.conflicts, slices.Index(m.conflicts, first))
+		lists.Take(&m.conflicts, slices.Index(m.conflicts, first))
 	}
 	m.conflicts = append(m.conflicts, c)
 }

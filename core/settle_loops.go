@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/understudy-mq/understudy/core/internal/lists"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
@@ -103,7 +104,7 @@ func (m *Machine) listLoop(l *loop) {
 	}
 	if len(m.looping) == loopsKept {
 		first := slices.MinFunc(m.looping, func(a, b *loop) int { return cmp.Compare(a.until, b.until) })
-		take(&m.looping, slices.Index(m.looping, first))
+		lists.Take(&m.looping, slices.Index(m.looping, first))
 	}
 	m.looping = append(m.looping, l)
 }

@@ -4,9 +4,11 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/internal/settings"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A stream is a queue that keeps its messages after they are read. The state machine only counts
@@ -325,20 +327,75 @@ func (s *streamState) overfull() bool {
 // retain deletes the segments that exceed the stream's age or size limit.
 func (m *Machine) retain(s *streamState) {
 	for s.spent(m.header.Stamp) {
-		s.shrink(s.oldest().Bytes)
-		if len(s.closed) > 0 {
-			x := s.closed[0]
-			s.count -= x.Next - x.First
-			x.gone = true
-			m.touch(x)
-			s.closed[0], s.closed = nil, s.closed[1:]
-		} else {
-			s.count = 0
-			s.segment = segment{First: s.Next}
-		}
-		m.touch(s)
-		m.kept = append(m.kept, Kept{Stream: s.number(), Kind: KeptFrom, Offset: s.oldest().First})
+		m.shorten(s, s.oldestEnd())
 	}
+}
+
+// oldestEnd returns the offset after the last message of the oldest segment.
+func (s *streamState) oldestEnd() uint64 {
+	if len(s.closed) > 0 {
+		return s.closed[0].Next
+	}
+	return s.Next
+}
+
+// shorten deletes the oldest segment's messages before an offset. If some stay, each is taken to have the average size.
+func (m *Machine) shorten(s *streamState, before uint64) {
+	x, end := *s.oldest(), s.oldestEnd()
+	rest := segment{First: end}
+	if before < end {
+		rest = segment{before, x.Bytes - x.Bytes/(end-x.First)*(before-x.First), x.Since, x.Until}
+	}
+	s.shrink(x.Bytes - rest.Bytes)
+	s.count -= rest.First - x.First
+	if len(s.closed) == 0 {
+		s.segment = rest
+	} else {
+		s.closed[0].gone = true
+		m.touch(s.closed[0])
+		if before < end { // the first offset is part of the row's key
+			s.closed[0] = &closedSegment{segmentRow: segmentRow{s.Vhost, s.Queue, end, rest}}
+			m.touch(s.closed[0])
+		} else {
+			s.closed[0], s.closed = nil, s.closed[1:]
+		}
+	}
+	m.touch(s)
+	m.kept = append(m.kept, Kept{Stream: s.number(), Kind: KeptFrom, Offset: s.oldest().First})
+}
+
+func (m *Machine) applyStreamTruncate(x *entry.StreamTruncate) {
+	h := m.channelOf(&x.Ref)
+	if h == nil || !m.has(feature.Erasure) {
+		return
+	}
+	q, code, text := h.find(x.Name)
+	if code == CodeOK && q.stream == nil {
+		code, text = CodePreconditionFailed, "only a stream can be truncated: "+q.vhost.named("queue", q.Name)
+	} else if code == CodeOK && x.Before > q.stream.Next {
+		code, text = CodePreconditionFailed, fmt.Sprintf("offset %d is beyond the stream's end, which is %d", x.Before, q.stream.Next)
+	}
+	if code != CodeOK {
+		m.refuse(h, x.Kind(), code, text)
+		return
+	}
+	had := q.messages()
+	for q.stream.oldest().First < x.Before {
+		m.shorten(q.stream, x.Before)
+	}
+	m.replyNamed(h, x.Kind(), false, q.Name, had-q.messages(), 0)
+}
+
+// StreamSince returns a stream's number, and an offset at or before its first message from a time on. It reports
+// whether there is such a message. Without one, the offset is the stream's end.
+func (m *View) StreamSince(vhost, queue string, stamp int64) (stream, offset uint64, found bool) {
+	v := m.vhost[vhost]
+	if v == nil || v.queueByName[queue] == nil || v.queueByName[queue].stream == nil {
+		return 0, 0, false
+	}
+	s := v.queueByName[queue].stream
+	offset = s.placeAt(stamp).Offset
+	return s.number(), offset, offset < s.Next
 }
 
 func (s *streamState) timing() *timer { return &s.timer }

@@ -86,6 +86,7 @@
 //	opensnapshots  closing all snapshots when the node stops
 //	retention      the log that is kept for a follower after its snapshot
 //	reclaim        checkpoints, dropping segments, and evacuation
+//	erase          dropping the log, the images and the history regardless of space
 //	history        the states and segments that are kept for searches of the message history
 //
 // Standbys and backups:

@@ -77,3 +77,11 @@ func TestSavedStatesAreThinnedEvenly(t *testing.T) {
 		before = s.Written
 	}
 }
+
+func TestALongHistoryExceedsItsWindowByAQuarterOfAnHour(t *testing.T) {
+	for age, want := range map[time.Duration]time.Duration{8 * time.Minute: time.Minute, 24 * time.Hour: 15 * time.Minute} {
+		if limit := limitOf(age, 1, 1); limit.step() != want {
+			t.Errorf("a window of %v has the step %v, want %v", age, limit.step(), want)
+		}
+	}
+}

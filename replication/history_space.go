@@ -46,6 +46,7 @@ const (
 	HistoryBytes    HistoryCause = "history-bytes" // the window has reached its configured size
 	HistoryDisk     HistoryCause = "disk"          // the disk has no more space to spare
 	HistorySnapshot HistoryCause = "snapshot"      // this node's replica began there
+	HistoryErased   HistoryCause = "erasure"       // an operator has erased the earlier history
 	HistoryOff      HistoryCause = "off"           // the history is turned off, or was until then
 )
 
@@ -56,6 +57,9 @@ type historyLimit struct {
 	cause HistoryCause // the reason for bytes
 	room  int64        // the space that the disk can spare, including the window's own
 }
+
+// step returns the time between two saved states, and so also the time by which the window exceeds its age.
+func (l *historyLimit) step() time.Duration { return min(l.age/historyAgeParts, historyStepMax) }
 
 // limitOf returns the limits for the configured age and size, and the space that the disk can spare.
 func limitOf(age time.Duration, bytes, room int64) historyLimit {
@@ -147,7 +151,7 @@ func (h *history) trimOne() (done bool, err error) {
 	}
 	limit := h.limit.Load()
 	over := used > limit.bytes || limit.bytes == 0
-	old := func(t time.Time) bool { return h.age(t) > limit.age+limit.age/historyAgeParts }
+	old := func(t time.Time) bool { return h.age(t) > limit.age+limit.step() }
 	cause := HistoryAge
 	if over {
 		cause = limit.cause

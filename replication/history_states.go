@@ -14,6 +14,8 @@ const (
 	historyAgeParts  = 8
 	historySizeParts = 4
 	historyStatesMax = 256
+	// historyStepMax limits that part of the age, because removed content stays for so much longer than the window.
+	historyStepMax = 15 * time.Minute
 	// historyStatesMin is the number of states that are kept whatever their size, unless the window
 	// is over its limit.
 	historyStatesMin = historyAgeParts + 2
@@ -44,7 +46,7 @@ func (h *history) due(written uint64) bool {
 	}
 	segment := h.n.opts.SegmentBytes
 	step := min(segment, max(limit.bytes, segment)/historySizeParts)
-	if written-h.written >= uint64(step) || h.age(h.savedAt) >= limit.age/historyAgeParts {
+	if written-h.written >= uint64(step) || h.age(h.savedAt) >= limit.step() {
 		return true
 	}
 	return written != h.written && slices.ContainsFunc(h.n.replicas(), func(g *Group) bool {
@@ -116,7 +118,7 @@ func (h *history) measure() {
 // replays, so it is done before the states' size shortens the window. mu is held.
 func (h *history) crowded(over bool) bool {
 	n := len(h.States)
-	return n > historyStatesMax || (n > historyStatesMin && h.stateBytes > h.segmentBytes/2) ||
+	return n > historyStatesMax || (n > historyStatesMin && h.stateBytes > max(h.segmentBytes, h.n.opts.SegmentBytes)/2) ||
 		(over && n > 2 && h.stateBytes > h.segmentBytes)
 }
 

@@ -62,6 +62,8 @@ type images struct {
 	dir   string // the images' directory; "" disables images
 	list  []image
 	begun uint64 // the number of the latest image that was begun
+	// outdated is the number of the latest image that an erasure waits for.
+	outdated uint64
 	// spentAt has the log segments that the current state no longer needs. An image that was begun
 	// while a segment was still needed may refer to it; a later one does not.
 	spentAt map[uint64]spentSegment
@@ -202,7 +204,7 @@ func (x *images) plan(f following) (drop int, more bool) {
 		return drop, n < imagesMax
 	}
 	only := &x.list[drop]
-	return drop, only.reached(f.at) && (f.written != x.written || f.wasteful || x.keepsSpent(only))
+	return drop, only.reached(f.at) && (f.written != x.written || f.wasteful || only.Number <= x.outdated || x.keepsSpent(only))
 }
 
 // keepsSpent reports whether an image keeps a segment that a new image would not need. An idle node

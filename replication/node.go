@@ -34,6 +34,7 @@ type Node struct {
 	wires  *transport.Transport // the same value as net; nil in a Manual node
 
 	history history
+	chores  chan func(*keeper) // see inKeeper
 
 	groups  atomic.Pointer[groupTable]
 	adding  sync.Mutex // held by AddGroup, and by Stop to exclude it
@@ -121,6 +122,7 @@ func newNode(o Options) *Node {
 		introduced: map[uint64]bool{}, asked: map[uint64]asking{}, answering: make(chan struct{}, asksMax),
 	}
 	n.opened = make(chan struct{})
+	n.chores = make(chan func(*keeper))
 	n.marks.opts = &n.opts
 	n.marks.groups = map[uint64]syncMark{}
 	n.relays = relays{slots: make(chan struct{}, relaysMax), exports: map[uint64]*lentExport{}}

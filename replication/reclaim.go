@@ -118,6 +118,20 @@ func (g *Group) needlessBefore(after int64) uint64 {
 	return min(limit, max(slowest, g.appended.behind(lag)))
 }
 
+// needlessAtPresent is needless without the entries for followers that are down. They will get a snapshot.
+func (g *Group) needlessAtPresent() uint64 {
+	limit := g.needlessBefore(g.env.opts.FollowerLagBytes)
+	if g.lead == nil {
+		return limit
+	}
+	for _, p := range g.followers() {
+		if g.env.mono()-g.env.heard(p.node) < time.Duration(g.env.opts.ElectionTicks)*g.env.opts.TickInterval {
+			limit = min(limit, p.match)
+		}
+	}
+	return limit
+}
+
 // keeper is the background goroutine that makes checkpoints, drops log segments and balances
 // leaders.
 type keeper struct {
@@ -129,6 +143,7 @@ type keeper struct {
 	surveyDue time.Duration      // the earliest time at which an evacuation is considered again
 	surveyed  uint64             // the newest segment at the last survey
 	evacuated uint64             // the newest segment that the running call of reclaim has evacuated
+	overdue   uint64             // the newest segment that an erasure waits for
 	starved   bool               // the last evacuation found no room
 	sharing   map[uint64]sharing // by group
 
@@ -138,6 +153,11 @@ type keeper struct {
 func (k *keeper) run(ctx context.Context) {
 	for task.Tick(ctx, reclaimTicks*k.n.opts.TickInterval) {
 		k.round(ctx)
+		select {
+		case chore := <-k.n.chores:
+			chore(k)
+		default:
+		}
 	}
 }
 
@@ -146,9 +166,7 @@ func (k *keeper) round(ctx context.Context) {
 	k.n.observeHolds()
 	k.image(ctx, stats.Bytes) // before the checkpoint, which may move the stored state past a new standby's position
 	if k.checkpointDue(int64(stats.Bytes - k.sinceBytes)) {
-		k.since = k.n.mono()
-		k.sinceBytes = stats.Bytes
-		k.await(ctx, func() { k.n.checkpoint(ctx) })
+		k.checkpoint(ctx, stats.Bytes)
 	}
 	k.repair(ctx)
 	k.reclaim(ctx)
@@ -161,6 +179,13 @@ func (k *keeper) round(ctx context.Context) {
 		k.balanced = k.n.mono()
 		k.n.balance()
 	}
+}
+
+// checkpoint makes a checkpoint. written is the number of bytes that the log has written.
+func (k *keeper) checkpoint(ctx context.Context, written uint64) {
+	k.since = k.n.mono()
+	k.sinceBytes = written
+	k.await(ctx, func() { k.n.checkpoint(ctx) })
 }
 
 // checkpointDue reports whether to make a checkpoint, given the log's growth since the last one.
@@ -213,7 +238,7 @@ func (k *keeper) dropFree(ctx context.Context) (blocked []log.SegmentInfo) {
 	defer func() { k.n.holds.stretch(held) }()
 	for ctx.Err() == nil {
 		segments := k.n.segmentsAfter(k.n.history.lastRetired())[kept:]
-		if len(segments) == 0 || !segments[0].Sealed || k.n.recent(segments) || !k.n.needless(ctx, segments) {
+		if len(segments) == 0 || !segments[0].Sealed || (k.n.recent(segments) && !k.isOverdue(segments[0])) || !k.needless(ctx, segments) {
 			return nil
 		}
 		if held = k.n.held(segments); held {
@@ -323,18 +348,23 @@ func (n *Node) truncate(s log.SegmentInfo) {
 
 // needless reports whether no restart, follower or pin needs the entries of the oldest segment. It
 // does not consider live message bodies.
-func (n *Node) needless(ctx context.Context, segments []log.SegmentInfo) bool {
+func (k *keeper) needless(ctx context.Context, segments []log.SegmentInfo) bool {
+	n := k.n
 	if n.inUse(segments[0]) {
 		return false
 	}
 	after := bytesOf(segments[1:])
+	needless := func(g *Group) uint64 { return g.needlessBefore(after) }
+	if k.isOverdue(segments[0]) {
+		needless = func(g *Group) uint64 { return max(g.needlessBefore(after), g.needlessAtPresent()) }
+	}
 	for _, r := range segments[0].Groups {
 		g := n.Group(r.Group)
 		if g == nil {
 			return false
 		}
 		limit := make(chan uint64, 1)
-		g.in.put(event{kind: eventCall, call: func(g *Group) { limit <- g.needlessBefore(after) }})
+		g.in.put(event{kind: eventCall, call: func(g *Group) { limit <- needless(g) }})
 		select {
 		case at := <-limit:
 			if r.Last > at {
@@ -371,23 +401,31 @@ func bytesOf(segments []log.SegmentInfo) (sum int64) {
 // checkpoint has every machine write what has changed, and waits for it.
 func (n *Node) checkpoint(ctx context.Context) {
 	for _, g := range n.all() {
-		done := make(chan error, 1)
-		var task func(Machine)
-		task = func(m Machine) {
-			if m != nil && m.PrepareCheckpoint() {
-				g.apply.put(work{task: task}) // queue the task again, so that waiting entries are applied first
-			} else if m == nil || !m.Checkpoint(func(err error) { done <- err }) {
-				done <- nil
-			}
+		if ctx.Err() == nil {
+			n.checkpointGroup(ctx, g)
 		}
-		g.apply.put(work{task: task})
-		select {
-		case err := <-done:
-			if err != nil {
-				n.fatal(err)
-			}
-		case <-ctx.Done():
-			return
+	}
+}
+
+// checkpointGroup is checkpoint for one group. It returns false if another checkpoint is running, or the group has stopped.
+func (n *Node) checkpointGroup(ctx context.Context, g *Group) bool {
+	done := make(chan error, 1)
+	var task func(Machine)
+	task = func(m Machine) {
+		if m != nil && m.PrepareCheckpoint() {
+			g.apply.put(work{task: task}) // queue the task again, so that waiting entries are applied first
+		} else if m == nil || !m.Checkpoint(func(err error) { done <- err }) {
+			close(done)
 		}
+	}
+	g.apply.put(work{task: task})
+	select {
+	case err, made := <-done:
+		if err != nil {
+			n.fatal(err)
+		}
+		return made && err == nil
+	case <-ctx.Done():
+		return false
 	}
 }

@@ -84,7 +84,7 @@ func (k *keeper) planEvacuation(ctx context.Context, segments []log.SegmentInfo)
 	extent := stats.SegmentBytes - stats.RetiredBytes - n.images.spentBytes()
 	disk := pressure{n.opts.Disk.Read(), n.opts.HoldDiskPercent}
 	pressed := disk.presses(extent, 0) && disk.presses(k.garbage(ctx, segments))
-	if !pressed && extent <= n.opts.LogBytesMax {
+	if !pressed && extent <= n.opts.LogBytesMax && !k.isOverdue(segments[0]) {
 		return 0, sum
 	}
 	var uses []usage
@@ -98,10 +98,10 @@ func (k *keeper) planEvacuation(ctx context.Context, segments []log.SegmentInfo)
 	for ; count < min(1+len(segments)/batchShare, batchSegmentsMax); count++ {
 		u := uses[count]
 		live := sum.live + min(u.live, u.bytes)
-		if !pressed && !worthEvacuating(uses[count:], extent, n.opts.LogBytesMax) {
+		if !pressed && !worthEvacuating(uses[count:], extent, n.opts.LogBytesMax) && !k.isOverdue(segments[count]) {
 			break
 		}
-		if count > 0 && (live > disk.Available(diskspace.Optional)/2 || !n.needless(ctx, segments[count:]) || n.held(segments[count:])) {
+		if count > 0 && (live > disk.Available(diskspace.Optional)/2 || !k.needless(ctx, segments[count:]) || n.held(segments[count:])) {
 			break
 		}
 		sum.live = live

@@ -49,6 +49,8 @@ func (s *Session) checkAccess(cmd entry.Addressed) string {
 		return a.May(auth.Configure, auth.Queue, x.Name)
 	case *entry.QueuePurge:
 		return a.May(auth.Read, auth.Queue, x.Name)
+	case *entry.StreamTruncate: // like the stream's deletion, it takes the messages from all readers
+		return a.May(auth.Configure, auth.Queue, x.Name)
 	case *entry.QueuePause:
 		return a.May(auth.Configure, auth.Queue, x.Name)
 	case *entry.Move:

@@ -207,6 +207,8 @@ func objectsOf(cmd entry.Addressed) [2]object {
 		return [2]object{{auth.Queue, x.Name}}
 	case *entry.QueuePurge:
 		return [2]object{{auth.Queue, x.Name}}
+	case *entry.StreamTruncate:
+		return [2]object{{auth.Queue, x.Name}}
 	case *entry.QueuePause:
 		return [2]object{{auth.Queue, x.Name}}
 	case *entry.Browse:

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -23,7 +24,7 @@ import (
 func backupCommand() *cobra.Command {
 	return group("backup", "Schedule, take, list and verify backups",
 		backupSetCommand(), backupShowCommand(), backupDeleteCommand(), backupRunCommand(),
-		backupListCommand(), backupVerifyCommand(), backupKeyCommand())
+		backupListCommand(), backupVerifyCommand(), backupRemoveCommand(), backupKeyCommand())
 }
 
 func backupKeyCommand() *cobra.Command {
@@ -282,6 +283,35 @@ func backupListCommand() *cobra.Command {
 			rows[i] = []any{b.ID, b.Cluster, instant(b.From), instant(b.Until), console.Bytes(b.Bytes), state, b.Fault}
 		}
 		return table(cmd.OutOrStdout(), []string{"BACKUP", "CLUSTER", "FROM", "UNTIL", "SIZE", "STATE", "WHY"}, rows)
+	}
+	return cmd
+}
+
+func backupRemoveCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "remove --from PLACE ID...", Short: "Remove stored backups", Args: arguments(cobra.MinimumNArgs(1)),
+		Long: `Remove backups from their storage. The others stay restorable, but not to the times that only these cover.
+The command first reads back a later backup of the same cluster, and removes nothing unless that is intact.
+To stop taking backups, use "understudy backup delete" instead.`,
+	}
+	from := fromFlag(cmd)
+	force := cmd.Flags().Bool("force", false, "also remove a backup that is unfinished, or that no later one replaces")
+	asJSON := cmd.Flags().Bool("json", false, "print JSON")
+	cmd.RunE = func(cmd *cobra.Command, ids []string) error {
+		ctx, stop := console.Interruptible(cmd.Context())
+		defer stop()
+		p, list, err := from(ctx)
+		if err != nil {
+			return err
+		}
+		stopProgress := reporterFor(cmd).Start(func() string { return "checking the later backups, and removing" })
+		removed, err := backup.Remove(ctx, list, ids, *force)
+		stopProgress()
+		if len(removed) == 0 {
+			return err
+		}
+		count := console.Counted(len(removed), "backup")
+		return errors.Join(err, printResult(cmd.OutOrStdout(), *asJSON, removed, "Removed %s from %s.", count, p))
 	}
 	return cmd
 }

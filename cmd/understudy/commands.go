@@ -68,6 +68,7 @@ func helpSections() []helpSection {
 			settingsCommand(),
 			upgradeCommand(),
 			encryptionCommand(),
+			eraseCommand(),
 		}},
 		{"Survive a disaster", []*cobra.Command{
 			standbyCommand(),

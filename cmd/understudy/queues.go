@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
@@ -167,6 +168,35 @@ func purgeQueue() *cobra.Command {
 		})
 }
 
+func truncateStream() *cobra.Command {
+	var offset uint64
+	var moment string
+	var cmd *cobra.Command
+	cmd = vhostVerb("truncate NAME", "Delete a stream's messages before an offset or a time", cobra.ExactArgs(1),
+		func(c *client, vhost string, args []string) (err error) {
+			var t api.Truncation
+			switch f := cmd.Flags(); {
+			case f.Changed("before-offset") == f.Changed("before-time"):
+				return console.Usagef("expected either --before-offset or --before-time")
+			case f.Changed("before-offset"):
+				t.BeforeOffset = &offset
+			default:
+				if t.BeforeTime, err = parseTime(cmd, "before-time", moment); err != nil {
+					return err
+				}
+			}
+			var result api.Truncated
+			if printed, err := c.call(http.MethodPost, queuePath(vhost, args[0])+"/truncate", t, &result); err != nil || printed {
+				return err
+			}
+			return c.result(result, "Deleted %s. The stream now begins at offset %d.",
+				console.Counted(int(result.Removed), "message"), result.FirstOffset)
+		})
+	cmd.Flags().Uint64Var(&offset, "before-offset", 0, "offset of the first message to keep")
+	cmd.Flags().StringVar(&moment, "before-time", "", `keep the messages that arrived at this time or later, such as "30d ago"`)
+	return cmd
+}
+
 func deleteQueue() *cobra.Command {
 	var ifUnused, ifEmpty bool
 	cmd := vhostVerb("delete NAME", "Delete a queue and its messages", cobra.ExactArgs(1),
@@ -195,5 +225,5 @@ func queuePath(vhost, name string) string {
 
 func queuesCommand() *cobra.Command {
 	return group("queues", "Manage queues", listQueues(), showQueue(), addQueue(), peekMessages(), listUnacked(), moveMessages(),
-		pauseQueue(true), pauseQueue(false), purgeQueue(), deleteQueue())
+		pauseQueue(true), pauseQueue(false), purgeQueue(), truncateStream(), deleteQueue())
 }

@@ -241,6 +241,8 @@ func (l *line) topology(ref entry.Ref) entry.Command {
 		return &entry.Remove{Ref: ref, Queue: l.values["queue"], Number: l.number("number")}
 	case "delay-end":
 		return &entry.DelayEnd{Ref: ref, Queue: l.values["queue"], Delay: l.number("delay")}
+	case "truncate":
+		return &entry.StreamTruncate{Ref: ref, Name: l.values["name"], Before: l.number("before")}
 	case "tally":
 		return &entry.Tally{Ref: ref, Action: l.number("action")}
 	case "pause", "unpause":

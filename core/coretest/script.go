@@ -207,6 +207,7 @@ var kindNames = map[entry.Kind]string{
 	entry.KindQueuePurge:      "purge",
 	entry.KindRemove:          "remove",
 	entry.KindDelayEnd:        "delay-end",
+	entry.KindStreamTruncate:  "truncate",
 	entry.KindTally:           "tally",
 	entry.KindQueueBind:       "bind",
 	entry.KindQueueUnbind:     "unbind",
@@ -381,7 +382,7 @@ func counts(e *core.Effect) string {
 		return fmt.Sprintf(" %s messages=%d consumers=%d", e.Name, e.Messages, e.Consumers)
 	case entry.KindTally:
 		return fmt.Sprintf(" total=%d", e.Count)
-	case entry.KindQueueDelete, entry.KindQueuePurge, entry.KindRemove, entry.KindDelayEnd:
+	case entry.KindQueueDelete, entry.KindQueuePurge, entry.KindRemove, entry.KindDelayEnd, entry.KindStreamTruncate:
 		return fmt.Sprintf(" messages=%d", e.Messages)
 	case entry.KindMove:
 		return fmt.Sprintf(" moved=%d left=%d", e.Messages, e.Consumers)

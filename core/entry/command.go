@@ -455,6 +455,7 @@ var makers = [256]func() Command{
 	KindAttachClient:         func() Command { return new(AttachClient) },
 	KindMove:                 func() Command { return new(Move) },
 	KindQueuePause:           func() Command { return new(QueuePause) },
+	KindStreamTruncate:       func() Command { return new(StreamTruncate) },
 	KindTally:                func() Command { return new(Tally) },
 	KindRemove:               func() Command { return new(Remove) },
 	KindDelayEnd:             func() Command { return new(DelayEnd) },

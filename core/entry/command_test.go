@@ -43,7 +43,7 @@ func known() []Kind {
 		{KindRetainedRead, KindAttachWill + 1},
 		{KindSyncPoint, KindSyncPoint + 1},
 		{KindTally, KindDelayEnd + 1},
-		{KindRestoreReplace, KindKeepPieces + 1},
+		{KindRestoreReplace, KindStreamTruncate + 1},
 	} {
 		for k := r[0]; k < r[1]; k++ {
 			all = append(all, k)

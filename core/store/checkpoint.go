@@ -20,6 +20,7 @@ type job struct {
 	began time.Time
 	done  func(error) // may be nil
 
+	postpones bool   // see DB.Postpones
 	keepsView bool   // the writer sets view
 	view      getter // the store directly after the commit; the job's owner closes it
 
@@ -129,6 +130,7 @@ func (g *Group) begin(j *job) *job {
 	j.finished = make(chan struct{})
 	j.rows, j.after, j.files = g.collect()
 	j.bytes = j.rows.bytes()
+	j.postpones = g.refs.postpones()
 	g.job = j
 	g.db.enqueue(j)
 	return j
@@ -267,6 +269,7 @@ func (j *job) finish() {
 		j.g.marks.Unlock()
 		j.files.Remove()
 		j.g.db.schedule(j.after)
+		j.g.postpones.Store(j.postpones)
 		if f := j.g.db.o.Metrics.Checkpoint; f != nil {
 			f(j.g.id, j.bytes, time.Since(j.began).Seconds())
 		}

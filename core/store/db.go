@@ -90,10 +90,11 @@ type DB struct {
 	// ingesting is set while a repair replaces keys. Pebble then reads the damaged table under its lock.
 	ingesting atomic.Bool
 
-	unitBytes int64 // diskspace.Reading.Unit at the start
-	compactor compactor
-	pace      compactionPace
-	throttle  writeThrottle
+	unitBytes   int64 // diskspace.Reading.Unit at the start
+	compactor   compactor
+	compactions runningCompactions
+	pace        compactionPace
+	throttle    writeThrottle
 
 	wake    chan struct{} // capacity 1: there may be jobs
 	stop    chan struct{} // closed by Close
@@ -176,7 +177,8 @@ func pebbleOptions(d *DB) *pebble.Options {
 		CompactionConcurrencyRange:  func() (int, int) { return 1, compactionsAtOnce },
 		Logger:                      &pebbleLogger{d},
 		EventListener: &pebble.EventListener{
-			BackgroundError: d.backgroundError, DataCorruption: d.damageFound, CompactionEnd: d.compactionEnded,
+			BackgroundError: d.backgroundError, DataCorruption: d.damageFound,
+			CompactionBegin: d.compactions.began, CompactionEnd: d.compactionEnded,
 			FlushBegin: d.throttle.flushBegan, FlushEnd: d.throttle.flushEnded,
 		},
 	}
@@ -188,13 +190,7 @@ func pebbleOptions(d *DB) *pebble.Options {
 // goroutines must have ended. Changes since the last checkpoint are not written.
 func (d *DB) Close() error {
 	close(d.closing)
-	d.mu.Lock()
-	groups := make([]*Group, 0, len(d.groups))
-	for _, g := range d.groups {
-		groups = append(groups, g)
-	}
-	d.mu.Unlock()
-	for _, g := range groups {
+	for _, g := range d.allGroups() {
 		g.abandon()
 	}
 	d.compactor.cancel()

@@ -57,6 +57,11 @@ func (r *references) takeDeletions(pinned []message.Loc) (ranges []locRange, som
 	return ranges, some
 }
 
+// postpones reports whether takeDeletions has left an unreferenced content.
+func (r *references) postpones() bool {
+	return r.waiting && slices.ContainsFunc(r.runs, func(x run) bool { return x.live == 0 || len(x.dropped) > 0 })
+}
+
 // Live contents are rewritten only to free at least 1/garbageShare of their size.
 const garbageShare = 8
 

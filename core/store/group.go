@@ -76,7 +76,9 @@ type Group struct {
 	stuckAt   atomic.Uint64 // the last entry that TryView gave up on
 	level     atomic.Uint64 // the feature level of m; written with machineMu held
 
-	verified streamsVerified
+	verified  streamsVerified
+	open      atomic.Bool // boot has succeeded
+	postpones atomic.Bool // see DB.Postpones
 
 	// The rest belongs to the apply goroutine.
 	partial  bool // an entry was applied in part
@@ -112,6 +114,7 @@ func (d *DB) Group(id uint64, o GroupOptions) (*Group, error) {
 		d.mu.Unlock()
 		return nil, unusable(err)
 	}
+	g.open.Store(true)
 	return g, nil
 }
 

@@ -36,6 +36,7 @@ func (d *DB) compactForRepair(ctx context.Context, keys keyRange) error {
 
 func (d *DB) compactionEnded(info pebble.CompactionInfo) {
 	d.pace.ended(info)
+	d.compactions.ended(info)
 	w := d.repairing.Load()
 	if w == nil || (!IsDamage(info.Err) && !errors.As(info.Err, new(failedRead))) {
 		return

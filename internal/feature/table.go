@@ -527,3 +527,10 @@ const (
 	// After: an import refuses it, unless an export has marked it as legacy.
 	CheckedPolicyKeys Gate = 8
 )
+
+// The changes of feature level 8 that remove content.
+const (
+	// Before: entry.StreamTruncate is unknown, and no erasure is requested, because older nodes would ignore it.
+	// After: both work.
+	Erasure Gate = 8
+)

@@ -1,9 +1,6 @@
 package log
 
 import (
-	"errors"
-	"slices"
-
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/internal/atrest"
@@ -48,7 +45,7 @@ func (l *Log) followKey() {
 	if _, ok := l.o.FS.(*atrest.FS); !ok {
 		return
 	}
-	if err := l.replaceStaleSpares(); err != nil {
+	if err := l.replaceSpares(func(s spare) bool { return stale(s.file) }); err != nil {
 		l.o.Logger.Warn("cannot start a log segment under the new encryption key yet", "error", err)
 		return
 	}
@@ -60,29 +57,10 @@ func (l *Log) followKey() {
 	}
 }
 
-// replaceStaleSpares replaces the spare files if any has an outdated key. It creates the new file
-// first, so that a spare remains if the disk is full.
-func (l *Log) replaceStaleSpares() (err error) {
-	l.sparesMu.Lock()
-	defer l.sparesMu.Unlock()
-	if !slices.ContainsFunc(l.spares, func(s spare) bool { return stale(s.file) }) {
-		return nil
-	}
-	fresh, err := l.newSpare()
-	if err != nil {
-		return err
-	}
-	for _, s := range l.spares {
-		err = errors.Join(err, l.removeTemporary(l.sparePath(s.number)), s.file.Close())
-	}
-	l.spares = []spare{fresh}
-	return err
-}
-
-// leave starts a new segment if the current one has an outdated key or is damaged. If there is no room,
-// the request is repeated later.
+// leave starts a new segment if the current one has an outdated key, is damaged or is leaving. If there is no
+// room, the request is repeated later.
 func (w *writer) leave() error {
-	if !stale(w.current.file) && !w.current.damaged.Load() {
+	if !stale(w.current.file) && !w.current.damaged.Load() && !w.current.leaving.Load() {
 		return nil
 	}
 	if err := w.roll(); !waits(err) {

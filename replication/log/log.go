@@ -53,6 +53,9 @@ type Log struct {
 	surplus   int    // how many spare files beyond sparesMax may be kept
 	spareNext uint64 // the number of the newest spare file
 
+	sealMu       longlock.Mutex // lets one Seal run at a time
+	recycleAfter atomic.Uint64  // the files of the segments up to this id are not recycled
+
 	syncedMu  sync.Mutex // guards synced
 	synced    syncedEnd
 	marked    syncedEnd   // as the directory has it; belongs to the keepSpare goroutine

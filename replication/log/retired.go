@@ -46,17 +46,17 @@ func (l *Log) Retire(id uint64) (r Retired, err error) {
 	if s.retired.Swap(true) {
 		return r, nil
 	}
-	if s.wasteful() {
+	if s.wasteful() || s.hasResidue() {
 		return r, l.shrink(s)
 	}
 	l.noteOpen(s)
 	return r, nil
 }
 
-// wasteful reports whether a restart or a new encryption key has ended a segment early. A segment
+// wasteful reports whether a restart, Seal or a new encryption key has ended a segment early. A segment
 // that ended because a large entry did not fit is not worth a copy.
 func (s *segment) wasteful() bool {
-	if s.own {
+	if s.own && !s.leaving.Load() {
 		return s.end < s.size/wasteShare
 	}
 	return s.size-s.end > s.size/wasteShare

@@ -37,6 +37,9 @@ type segment struct {
 	size   int64                 // the file's size when it was created or recovered
 	own    bool                  // this process created the file for appends, so it may be recycled
 
+	recycled bool        // the file was another segment before
+	leaving  atomic.Bool // Seal ends the segment before it is full
+
 	damaged    atomic.Bool
 	incomplete bool // recovery has assigned missing entries to the segment
 	unlisted   bool // no header lists the segment, which only supplies missing entries
@@ -125,9 +128,10 @@ func (l *Log) syncDir() error {
 
 // spare is a preallocated file that will become a segment.
 type spare struct {
-	number uint64
-	file   vfs.File
-	size   int64
+	number   uint64
+	file     vfs.File
+	size     int64
+	recycled bool // the file has the bytes of a dropped segment
 }
 
 // takeSpare returns a preallocated file for the next segment, and creates one if none is available.
@@ -162,7 +166,7 @@ func (l *Log) makeSpare(size int64) (spare, error) {
 			err = f.Sync()
 		}
 		if err == nil {
-			return spare{l.spareNext, f, size}, nil
+			return spare{number: l.spareNext, file: f, size: size}, nil
 		}
 		err = errors.Join(err, f.Close())
 	}
@@ -280,7 +284,7 @@ func (l *Log) remove(s *segment, consumed discard.Evidence) error {
 func (l *Log) takeOut(s *segment, consumed discard.Evidence) (gone vfs.File, err error) {
 	l.sparesMu.Lock()
 	defer l.sparesMu.Unlock()
-	suits := s.end <= s.size && (len(l.spares) == 0 || s.size == l.spareBytes())
+	suits := s.id > l.recycleAfter.Load() && s.end <= s.size && (len(l.spares) == 0 || s.size == l.spareBytes())
 	again := s.own && suits && len(l.spares) < sparesMax+l.surplus && !stale(s.file) && !s.damaged.Load()
 	// The evidence covers only the entries that recovery has found in the file.
 	suspect := s.damaged.Load() || len(s.ranges)+len(s.groups) == 0
@@ -318,7 +322,7 @@ func (l *Log) takeOut(s *segment, consumed discard.Evidence) (gone vfs.File, err
 	s.readers.Unlock()
 	l.open = slices.DeleteFunc(l.open, func(o *segment) bool { return o == s })
 	if again {
-		l.spares = append(l.spares, spare{l.spareNext, f, s.size})
+		l.spares = append(l.spares, spare{number: l.spareNext, file: f, size: s.size, recycled: true})
 	} else {
 		gone = f
 	}

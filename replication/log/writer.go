@@ -30,7 +30,7 @@ type op struct {
 	bytes    int    // approximate size of the entries' records
 	sync     bool
 	wake     bool // false if the op may stay queued until a later op wakes the writer
-	leave    bool // start a new segment if the current one is damaged, or its encryption key is outdated
+	leave    bool // start a new segment if the current one is damaged or leaving, or its encryption key is outdated
 	done     func()
 	result   chan<- error // receives the result of a flush
 }
@@ -368,7 +368,7 @@ func (w *writer) begin(s spare) error {
 	}
 	w.next++
 	w.current = &segment{id: h.id, header: h, ranges: map[uint64]GroupRange{}, end: h.bytes, size: s.size,
-		own: s.size == w.log.o.SegmentBytes, file: s.file}
+		own: s.size == w.log.o.SegmentBytes, file: s.file, recycled: s.recycled}
 	w.offset = h.bytes
 	w.durable = h.bytes
 	w.chain = h.chain

@@ -95,6 +95,7 @@ type Options struct {
 	Drills      Drills
 	Backups     Backups
 	Encryption  Encryption
+	Erasure     Erasure
 	Node        Node
 	Settings    Settings
 	Support     Support
@@ -225,7 +226,7 @@ func (h *Handler) apiRoutes() router {
 	return slices.Concat(h.stateRoutes(), h.policyRoutes(false), h.policyRoutes(true), h.limitRoutes(), h.objectRoutes(),
 		h.messageRoutes(), h.clientRoutes(), h.sessionRoutes(), h.healthRoutes(), h.backupRoutes(), h.minorRoutes(),
 		h.bridgeRoutes(), h.migrationRoutes(), h.definitionRoutes(), h.vhostRoutes(),
-		h.nodeRoutes(), h.settingsRoutes(), h.supportRoutes(), h.placementRoutes())
+		h.nodeRoutes(), h.settingsRoutes(), h.supportRoutes(), h.placementRoutes(), h.erasureRoutes())
 }
 
 // stateRoutes returns the routes that list objects and manage the cluster.

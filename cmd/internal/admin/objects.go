@@ -16,6 +16,7 @@ type Objects interface {
 	DeclareQueue(ctx context.Context, user, vhost, name string, q api.NewQueue) (created bool, err error)
 	DeleteQueue(ctx context.Context, user, vhost, name string, ifUnused, ifEmpty bool) error
 	PurgeQueue(ctx context.Context, user, vhost, name string) error
+	TruncateStream(ctx context.Context, user, vhost, name string, t api.Truncation) (api.Truncated, error)
 	// PauseQueue pauses or resumes a queue's deliveries.
 	PauseQueue(ctx context.Context, user, vhost, name string, paused bool) error
 	DeclareExchange(ctx context.Context, user, vhost, name string, x api.NewExchange) (created bool, err error)
@@ -30,6 +31,7 @@ func (h *Handler) objectRoutes() router {
 		{"PUT", queue, h.declareQueue},
 		{"DELETE", queue, h.deleteQueue},
 		{"DELETE", queue + "/contents", h.purgeQueue},
+		{"POST", queue + "/truncate", h.truncateStream},
 		{"PUT", queue + "/pause", h.pauseQueue(true)},
 		{"PUT", queue + "/resume", h.pauseQueue(false)},
 		{"PUT", exchange, h.declareExchange},
@@ -73,6 +75,20 @@ func (h *Handler) purgeQueue(w http.ResponseWriter, r *http.Request) {
 	if vhost, ok := h.inVhost(w, r); ok {
 		made(w, true, h.on(r).Objects.PurgeQueue(r.Context(), caller(r).Name, vhost, r.PathValue("name")))
 	}
+}
+
+func (h *Handler) truncateStream(w http.ResponseWriter, r *http.Request) {
+	vhost, ok := h.inVhost(w, r)
+	var t api.Truncation
+	if !ok || !decodeStrictly(w, r, &t) {
+		return
+	}
+	result, err := h.on(r).Objects.TruncateStream(r.Context(), caller(r).Name, vhost, r.PathValue("name"), t)
+	if err != nil {
+		done(w, err)
+		return
+	}
+	answer(w, http.StatusOK, result)
 }
 
 func (h *Handler) pauseQueue(paused bool) http.HandlerFunc {

@@ -21,6 +21,10 @@ func (f *fake) PauseQueue(_ context.Context, user, vhost, name string, paused bo
 	return f.called("%s has %s in %s paused: %v", user, name, vhost, paused)
 }
 
+func (f *fake) TruncateStream(_ context.Context, user, vhost, name string, _ api.Truncation) (api.Truncated, error) {
+	return api.Truncated{}, f.called("%s truncates %s in %s", user, name, vhost)
+}
+
 func (f *fake) PurgeQueue(_ context.Context, user, vhost, name string) error {
 	return f.called("%s purges %s %s", user, vhost, name)
 }

@@ -90,6 +90,8 @@ func TestTagsDecideACallersRights(t *testing.T) {
 		{"POST", "/api/upgrade/finish", nil},
 		{"GET", "/api/encryption", []string{api.TagMonitoring}},
 		{"POST", "/api/encryption/rewrite", nil},
+		{"GET", "/api/erasure", nil},
+		{"POST", "/api/erasure", nil},
 		{"PUT", "/api/node/alarm-limits", nil},
 		{"POST", "/api/node/stop", nil},
 		{"GET", "/api/node/log", nil},

@@ -18,6 +18,7 @@ const (
 	HistoryCutByBytes    = "history-bytes" // the history has reached its configured size
 	HistoryCutByDisk     = "disk"          // the disk has no more space to spare
 	HistoryCutBySnapshot = "snapshot"      // the node's replica began there
+	HistoryCutByErasure  = "erasure"       // an administrator has erased the earlier history
 	HistoryCutByOff      = "off"           // the history is turned off, or was until then
 )
 
@@ -30,6 +31,7 @@ func HistoryRemedy(cause string) string {
 		HistoryCutByDisk: "The traffic of all vhosts has filled the disk space that the node can spare. " +
 			"Enlarge the disk, or set history-bytes to use more than half of that space.",
 		HistoryCutBySnapshot: "The node received its copy of the data then. Search a backup for earlier events.",
+		HistoryCutByErasure:  "An administrator ran understudy erase then. Search a backup for earlier events.",
 		HistoryCutByOff:      "A value of 0 for history-hours or history-bytes turns the history off. Search a backup for that time.",
 	}[cause]
 }

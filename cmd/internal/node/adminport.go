@@ -72,6 +72,7 @@ func (n *Node) serveAdmin() error {
 		Drills:      n.drills,
 		Backups:     n.backups,
 		Encryption:  m,
+		Erasure:     n.erasure,
 		Node:        n.Control,
 		Settings:    n.settings,
 		Support:     n.support,

@@ -2,8 +2,10 @@ package node
 
 import (
 	"errors"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
+	"github.com/understudy-mq/understudy/cmd/internal/site/erasure"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover/driver"
 )
 
@@ -18,6 +20,7 @@ func newBackups(n *Node) *autobackup.Service {
 		Audit:        n.audit.Keep,
 		Encrypts:     n.encryption.Encrypts,
 		BackedUp:     n.backedUp.Note,
+		Erased:       func() time.Time { return erasure.Requested(n.groups) },
 		Contested:    func() bool { return errors.Is(n.site.Failover().Refusal(), driver.ErrContested) },
 	})
 }

@@ -46,6 +46,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/trail"
 	"github.com/understudy-mq/understudy/cmd/internal/site/declared"
 	"github.com/understudy-mq/understudy/cmd/internal/site/drill"
+	"github.com/understudy-mq/understudy/cmd/internal/site/erasure"
 	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -189,6 +190,7 @@ type Node struct {
 	metricsHandler swappableHandler
 	audit          *audit.Log
 	trail          *trail.Trail
+	erasure        *erasure.Service
 	logins         *login.Service
 	webLogins      *weblogin.Service
 	identities     *identity.Service

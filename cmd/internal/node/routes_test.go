@@ -93,6 +93,7 @@ var changes = [][3]string{
 	{"POST", "/api/delayed-messages/VHOST/cancel", `{"id":"missing"}`},
 	{"POST", "/api/delayed-messages/VHOST/release", `{"queue":"gone","all":true}`},
 	{"PUT", "/api/queues/VHOST/gone/pause"},
+	{"POST", "/api/queues/VHOST/gone/truncate", `{"before_offset":0}`},
 	{"PUT", "/api/queues/VHOST/gone/resume"},
 	{"DELETE", "/api/queues/VHOST/gone/contents"},
 	{"DELETE", "/api/bindings/VHOST/e/it/q/gone/k"},

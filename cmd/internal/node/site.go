@@ -24,6 +24,7 @@ func (n *Node) startSite() error {
 	return n.site.Start(n.runner, func(s *source.Server) {
 		n.rejoin.AddRoutes(s)
 		n.trail.AddRoutes(s)
+		n.erasure.AddRoutes(s)
 	})
 }
 

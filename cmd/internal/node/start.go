@@ -147,6 +147,7 @@ func (n *Node) startSteps(ctx context.Context) []step {
 		n.openClients,
 		n.openBridges,
 		n.openRejoin,
+		n.openErasure,
 		n.openSettings,
 		n.openManagement,
 		n.openDeclared,

@@ -89,6 +89,7 @@ func (n *Node) startTasks() error {
 	n.runner.Start(n.scrub.Tasks()...)
 	n.runner.Start(n.budgets.Tasks()...)
 	n.runner.Start(n.trail.Tasks()...)
+	n.runner.Start(n.erasure.Tasks()...)
 	if n.discovery != nil {
 		n.runner.Start(task.Once("discovery", panics.Task, n.discovery.Watch), task.Once("settling in the cluster", panics.Task, n.settle))
 	} else if n.founds() {

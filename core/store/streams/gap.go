@@ -85,13 +85,7 @@ func (s *Set) Nowhere() []Lack { return s.gaps(func(l gap) bool { return l.lost 
 func (s *Set) Missing() []Lack { return s.gaps(func(gap) bool { return true }) }
 
 func (s *Set) gaps(counts func(gap) bool) (list []Lack) {
-	s.mu.Lock()
-	streams := make([]*Stream, 0, len(s.streams))
-	for _, x := range s.streams {
-		streams = append(streams, x)
-	}
-	s.mu.Unlock()
-	for _, x := range streams {
+	for _, x := range s.all() {
 		x.mu.Lock()
 		for _, l := range slices.Backward(x.gaps) {
 			if counts(l) {

@@ -240,6 +240,9 @@ func (r *Reader) search() (f *file, end int64, err error) {
 	if x.over {
 		return nil, 0, message.ErrStreamOver
 	}
+	if !r.silent && r.next < x.from && len(x.files) > 0 && x.beginsTooEarly(x.files[0]) {
+		r.next = x.from
+	}
 	if r.f != nil && r.next < r.of.next {
 		return nil, r.of.bytes, nil // an open file stays readable after its deletion
 	}

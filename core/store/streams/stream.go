@@ -42,6 +42,7 @@ type Stream struct {
 
 	mu          sync.Mutex // guards what follows
 	files       []*file    // by offset
+	from        uint64     // the first offset that is not removed; only the writer goroutine changes it
 	gaps        []gap      // by offset
 	absent      []*file    // the files that had messages of the gaps
 	dropped     []removal  // the files to delete after the next checkpoint
@@ -86,7 +87,7 @@ func (x *Stream) Room(offset uint64, stamp int64, begins bool) ([]byte, error) {
 			return nil, err
 		}
 	}
-	if f := x.last(); begins || f == nil || (len(x.buf) == 0 && f.next != offset) {
+	if f := x.last(); begins || f == nil || (f.first < x.from && x.from <= offset) || (len(x.buf) == 0 && f.next != offset) {
 		x.roll(offset, stamp)
 	}
 	if x.count > 0 && (stamp != x.stamp || len(x.buf)-x.open >= blockBytes) {
@@ -323,13 +324,14 @@ func (x *Stream) own(f *file) error {
 }
 
 // KeepFrom drops the files whose messages are all before offset. They are deleted after the next
-// checkpoint.
+// checkpoint. A file with later messages too gets no more, and waits for Trim.
 func (x *Stream) KeepFrom(offset uint64) error {
 	if err := x.flush(); err != nil {
 		return err
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	x.from = offset
 	n := 0
 	for n < len(x.files) && x.files[n].next <= offset {
 		x.drop(x.files[n], discard.Consumed(x.files[n].next, offset))

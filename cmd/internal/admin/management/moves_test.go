@@ -75,6 +75,7 @@ func TestAPausedQueueSaysSoAndHandsOutNothing(t *testing.T) {
 	ready(t, n)
 	talk(t, n, []exchange{
 		{"PUT", "/api/queues/%2F/q", `{}`, 201, ""},
+		{"POST", "/api/queues/%2F/from/truncate", `{"before_offset":0}`, 403, "configure access to queue 'from'"},
 		{"PUT", "/api/queues/%2F/q/pause", "", 204, ""},
 		{"POST", publishTo, `{"routing_key":"q","payload":"1","payload_encoding":"string","properties":{}}`, 200, ""},
 		{"POST", getFrom, `{"count":1,"ackmode":"ack_requeue_false","encoding":"auto"}`, 200, `[]`},

@@ -114,6 +114,7 @@ func (c *Cluster) serveQueries() {
 	listExchangeRates.Serve(c.groups, c.readExchangeRates)
 	vhostTotals.Serve(c.groups, c.readVhostTotals)
 	groupHistory.Serve(c.groups, c.readGroupHistory)
+	offsetAt.Serve(c.groups, c.findOffset)
 	peekAt.Serve(c.groups, c.peekQueue)
 	messageGroupsAt.Serve(c.groups, c.readMessageGroups)
 	retainedAt.Serve(c.groups, c.readRetained)

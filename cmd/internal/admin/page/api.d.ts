@@ -739,6 +739,39 @@ declare namespace api {
     bytes: number;
     needed: boolean;
   }
+  interface Erasure {
+    requested: string;
+    sites: SiteErasure[];
+    backups?: EarlierBackup[];
+    backups_in?: string;
+    backups_error?: string;
+  }
+  interface SiteErasure {
+    cluster: string;
+    name?: string;
+    nodes: NodeErasure[];
+  }
+  interface NodeErasure {
+    node: string;
+    state: string;
+    activity?: string;
+    history_seconds: number;
+    rewritten_bytes: number;
+    kept?: string[];
+  }
+  interface EarlierBackup {
+    id: string;
+    until: string;
+    bytes: number;
+  }
+  interface Truncation {
+    before_offset?: number;
+    before_time: string;
+  }
+  interface Truncated {
+    removed: number;
+    first_offset: number;
+  }
   interface Explain {
     username?: string;
     password: string;

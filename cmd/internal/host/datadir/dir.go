@@ -38,6 +38,9 @@ const (
 	StreamsDir   = "streams" // made with the first stream
 	DamagedDir   = "damaged" // data that could not be repaired, until the node has copied it from the others
 	LeftDir      = "left"    // the data of clusters that the node has left to join another
+	DrillDir     = "drill"   // the copy on which a drill runs
+	// LostTailPrefix begins the name of a file with a former primary's unreplicated messages.
+	LostTailPrefix = "lost-tail-"
 )
 
 // Identity records which node and cluster a data directory belongs to.

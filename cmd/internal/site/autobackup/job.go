@@ -152,6 +152,7 @@ func (j *job) continuously(ctx context.Context, o backup.RunOptions, newest *bac
 	o.Pace.Renew = seconds(j.plan.EverySeconds)
 	o.Pace.Piece = writeDelay
 	o.Previous = func() *backup.Backup { return newest }
+	o.Erased = j.s.o.Erased
 	o.Stored = j.stored
 	o.Failed = j.setError
 	_, err := backup.Run(ctx, o)
@@ -161,7 +162,7 @@ func (j *job) continuously(ctx context.Context, o backup.RunOptions, newest *bac
 func (j *job) periodically(ctx context.Context, o backup.RunOptions, newest *backup.Backup) (err error) {
 	every := seconds(j.plan.EverySeconds)
 	for err == nil {
-		if newest != nil {
+		if newest != nil && !newest.Predates(j.s.o.Erased()) {
 			due := min(every, every-j.s.now().Sub(newest.Until))
 			if due > 0 {
 				j.stored(backup.Stored{ID: newest.ID, Until: newest.Until})

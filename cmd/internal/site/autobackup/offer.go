@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -55,6 +56,27 @@ func (s *Service) list(ctx context.Context) (*backup.Offer, error) {
 	s.offered.revision = p.Revision
 	s.offered.offer = offer
 	return offer, nil
+}
+
+// ListBefore adds to an erasure's state the automatic backups that may have data from before a time.
+func (s *Service) ListBefore(ctx context.Context, before time.Time, to *api.Erasure) {
+	p := s.refresh().plan
+	if p.Revision == "" {
+		return
+	}
+	to.BackupsIn = p.To
+	var list []*backup.Backup
+	place, err := s.open(ctx, p.To, p.S3)
+	if err == nil {
+		list, err = backup.List(ctx, place)
+	}
+	to.BackupsError = errorText(err)
+	related := backup.Related(list, s.o.Groups.ClusterID())
+	for _, b := range list {
+		if (b.Cluster == "" || slices.Contains(related, b)) && b.Predates(before) {
+			to.Backups = append(to.Backups, api.EarlierBackup{ID: b.ID, Until: b.Until, Bytes: b.Bytes})
+		}
+	}
 }
 
 // CopyFile writes a file of the cluster's automatic backups to w, as it is stored.

@@ -32,6 +32,9 @@ type Options struct {
 	// then displace better ones.
 	Contested func() bool
 
+	// Erased returns the time of the last erasure, after which a new backup begins.
+	Erased func() time.Time
+
 	Audit    func(audit.Event)
 	Encrypts func() bool       // reports whether this node encrypts its files
 	BackedUp func(until int64) // records the recovery point of a backup, in Unix ms
@@ -58,6 +61,7 @@ type view struct {
 type assignment struct {
 	revision string
 	primary  bool
+	erased   int64 // 0 for a continuous backup, which replaces itself without a gap
 }
 
 type statusRequest struct {
@@ -88,7 +92,11 @@ func (s *Service) step(ctx context.Context) error {
 	p := s.refresh().plan
 	var assigned []assignment
 	if p.Revision != "" && !p.Paused && s.o.Groups.Leads(groups.System) {
-		assigned = append(assigned, assignment{p.Revision, s.o.Groups.ReadOnly() == nil && !s.o.Contested()})
+		a := assignment{revision: p.Revision, primary: s.o.Groups.ReadOnly() == nil && !s.o.Contested()}
+		if !p.PointInTime {
+			a.erased = s.o.Erased().UnixMilli()
+		}
+		assigned = append(assigned, a)
 	}
 	s.workers.Set(ctx, s.o.Logger, assigned, func(ctx context.Context, a assignment) {
 		j := &job{s: s, plan: p, primary: a.primary, started: time.Now()}

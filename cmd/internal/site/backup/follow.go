@@ -63,12 +63,18 @@ func (r *run) follow(ctx context.Context) error {
 // Pace.Again. A storage that damages every backup would otherwise be filled with them.
 const repairAgain = 6
 
+// erasedSooner divides Pace.Again after an erasure, for which an operator waits.
+const erasedSooner = 10
+
 // outdated reports whether a backup is due to be replaced. That includes a start time more than an
 // hour in the future, which a wrong clock has written. The age is by the cluster's clock, because
 // hosts with different clocks may continue a backup in turn.
 func (r *run) outdated(t *taking) bool {
 	age := time.Since(t.watch.localTime(t.m.Began))
 	repair := t.damaged && time.Since(r.repaired) > repairAgain*r.o.Pace.Again
+	if r.o.Erased != nil && t.m.Began <= r.o.Erased().UnixMilli() && time.Since(r.began) > r.o.Pace.Again/erasedSooner {
+		return true
+	}
 	return (age > r.o.Pace.Renew || age < -time.Hour || repair) && time.Since(r.began) > r.o.Pace.Again
 }
 

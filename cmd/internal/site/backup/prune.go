@@ -22,7 +22,7 @@ const (
 // also keeps the usable backups that end less than that before current begins. Each failover begins a
 // backup, and would otherwise shorten the time that can be restored.
 //
-// Prune is the only function that removes older backups. A backup counts as intact only if it has
+// Prune is the only function that removes older backups unasked. A backup counts as intact only if it has
 // passed Check since it was listed, so Prune reads the backups that it keeps.
 func Prune(ctx context.Context, list []*Backup, current *Backup, keep int, span time.Duration, log *slog.Logger) (removed []string) {
 	if keep <= 0 {

@@ -47,6 +47,9 @@ type RunOptions struct {
 	// Previous returns the backup to continue, or nil for a new one. If Previous is nil, the run
 	// searches the storage.
 	Previous func() *Backup
+	// Erased returns the time of the cluster's last erasure. A continuous backup that began before it is
+	// replaced, so that it can be removed. Erased may be nil.
+	Erased func() time.Time
 	// HandOver ends a continuous backup without reading the last entries, because another run will
 	// resume it.
 	HandOver bool

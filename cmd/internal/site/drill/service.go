@@ -24,7 +24,7 @@ import (
 
 // The files of drills in a data directory.
 const (
-	scratchDir  = "drill"
+	scratchDir  = datadir.DrillDir
 	reportFile  = "drill-report.json" // the newest report
 	successFile = "drill-success"     // the end of the newest drill that passed, in Unix seconds
 )

@@ -49,6 +49,11 @@ func (s *Service) formerData() formerData {
 	return f
 }
 
+// RemoveFormer removes the data of former clusters before its time, as far as all of it exists elsewhere at this site.
+func (s *Service) RemoveFormer() {
+	s.formerData().removeIf(func(string, time.Time) bool { return true })
+}
+
 // removeExpired removes the data that was set aside before the last rejoin, or more than formerKept
 // ago.
 func (f formerData) removeExpired() {

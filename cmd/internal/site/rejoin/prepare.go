@@ -32,7 +32,7 @@ const (
 	// nextDir receives the former primary's state after it is rewound to the point of the failover.
 	nextDir = "rejoin-next"
 	// tailPrefix starts the name of a file with unreplicated messages.
-	tailPrefix = "lost-tail-"
+	tailPrefix = datadir.LostTailPrefix
 )
 
 func tailFile(cluster string) string { return tailPrefix + cluster + ".jsonl" }
