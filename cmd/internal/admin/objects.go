@@ -85,7 +85,7 @@ func (h *Handler) truncateStream(w http.ResponseWriter, r *http.Request) {
 	}
 	result, err := h.on(r).Objects.TruncateStream(r.Context(), caller(r).Name, vhost, r.PathValue("name"), t)
 	if err != nil {
-		done(w, err)
+		made(w, true, err)
 		return
 	}
 	answer(w, http.StatusOK, result)

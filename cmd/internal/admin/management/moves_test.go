@@ -67,6 +67,7 @@ func TestMovingMessagesNeedsPermissionsForBothQueues(t *testing.T) {
 		{"POST", "/api/queues/%2F/from/move", `{"to":"else"}`, 403, "write access to queue 'else'"},
 		{"POST", "/api/queues/%2F/to/move?dry-run=true", `{"to":"from"}`, 403, "read access to queue 'to'"},
 		{"PUT", "/api/queues/%2F/from/pause", "", 403, "configure access to queue 'from'"},
+		{"POST", "/api/queues/%2F/from/truncate", `{"before_offset":0}`, 403, "configure access to queue 'from'"},
 	})
 }
 
@@ -75,7 +76,7 @@ func TestAPausedQueueSaysSoAndHandsOutNothing(t *testing.T) {
 	ready(t, n)
 	talk(t, n, []exchange{
 		{"PUT", "/api/queues/%2F/q", `{}`, 201, ""},
-		{"POST", "/api/queues/%2F/from/truncate", `{"before_offset":0}`, 403, "configure access to queue 'from'"},
+		{"POST", "/api/queues/%2F/none/truncate", `{"before_offset":0}`, 404, "no queue 'none'"},
 		{"PUT", "/api/queues/%2F/q/pause", "", 204, ""},
 		{"POST", publishTo, `{"routing_key":"q","payload":"1","payload_encoding":"string","properties":{}}`, 200, ""},
 		{"POST", getFrom, `{"count":1,"ackmode":"ack_requeue_false","encoding":"auto"}`, 200, `[]`},
