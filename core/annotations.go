@@ -169,13 +169,6 @@ func (q *queue) extraOf(r *ready.Ref) *Extra {
 	return x
 }
 
-// Extra is what the broker adds to a message when it is delivered: its content stays as it was
-// published. It is not changed once made, and may be read from any goroutine.
-type Extra struct {
-	annotation.Shown
-	Step *Step // set for a traced message; not sent to the client
-}
-
 // Render rewrites a record for delivery to a client. It removes the BCC header and applies extra,
 // which may be nil. That adds x-death, x-first-death-*, x-last-death-*, x-delivery-count and
 // x-acquired-count as RabbitMQ writes them, and the consumers' annotations. A dead letter gets its

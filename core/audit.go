@@ -515,6 +515,21 @@ func (a *audit) stream(q *queue) {
 		q.Name, s.Next, s.First)
 	same(a, s.Next > s.First, s.Since != 0, "stream %s has messages in its newest segment", q.Name)
 	same(a, q.ready.Len(), 0, "ready in stream %s", q.Name)
+	bound, lingering := 0, 0
+	for _, p := range s.positions {
+		bound += len(s.named[p.Name])
+		lingering += count(p.Until != 0)
+		holder := q.vhost.consumer[p.Active]
+		waits := slices.ContainsFunc(s.named[p.Name], func(c *consumer) bool { return c.channel.session.attached() })
+		a.must(p.Offset <= s.Next && !p.gone, "position %s is beyond its stream", p.Name)
+		a.must(p.Active != 0 || !waits, "nobody has the turn at position %s", p.Name)
+		a.must(p.Active == 0 || (p.Until != 0) == (holder == nil || holder.positionName() != p.Name), "the turn at position %s is lost", p.Name)
+	}
+	same(a, len(s.lingering), lingering, "lingering turns of stream %s", q.Name)
+	for c := range q.consumers.all() {
+		bound -= count(c.Position != 0)
+	}
+	same(a, bound, 0, "readers of positions that are not consumers of stream %s", q.Name)
 }
 
 // ring checks the members and the order of a queue's round-robin list of consumers.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/positions"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/core/message"
@@ -16,6 +17,7 @@ type consumerRow struct {
 	Vhost     uint32
 	Number    uint32
 	Queue     uint32
+	Position  positions.Slot // of a stream consumer; its position then replaces its own place
 	Session   uint64
 	Channel   uint16
 	Tag       string
@@ -57,7 +59,7 @@ type consumerRow struct {
 	Owed uint32
 
 	Cursor   uint64 // tag of the last resent delivery
-	progress        // the position of a stream consumer
+	progress        // of a stream consumer
 	lateness
 }
 
@@ -182,11 +184,11 @@ func (m *Machine) validateConsume(h *channel, x *entry.Consume) (q *queue, claim
 	if code, text = checkConsumer(q, x.Arguments); code != CodeOK {
 		return nil, nil, code, text
 	}
-	if code, text = q.checkStreamArguments(x.Arguments); code != CodeOK {
+	if code, text = q.checkStreamArguments(x); code != CodeOK {
 		return nil, nil, code, text
 	}
 	if q.stream != nil {
-		if code, text = q.checkReader(h, x); code != CodeOK {
+		if code, text = q.checkReader(&m.context, h, x); code != CodeOK {
 			return nil, nil, code, text
 		}
 	}
@@ -257,6 +259,7 @@ func (c *consumer) link(cx *context, q *queue, h *channel) {
 	h.consumers = append(h.consumers, c)
 	h.tag(c)
 	c.countReader(1)
+	c.joinReaders()
 	cx.steps += stepsObject
 	if c.Exclusive {
 		q.exclusive = c

@@ -77,6 +77,7 @@ func (m *Machine) removeConsumer(c *consumer) {
 	}
 	if q.stream != nil {
 		c.keepBookmark(&m.context)
+		c.leavePosition(&m.context, readerEnded)
 	}
 	c.countReader(-1)
 	c.gone = true
@@ -138,6 +139,7 @@ func (m *Machine) applyCancel(x *entry.Cancel) {
 	}
 	c := h.byTag[x.Tag]
 	if c != nil {
+		c.leavePosition(&m.context, readerCancelled)
 		m.removeConsumer(c)
 		c.unlist(&m.context)
 		m.giveBackOwed(c)

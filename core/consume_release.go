@@ -37,13 +37,16 @@ func (l *lateness) suspended() bool { return l.OldestTag|l.NewestTag != 0 }
 
 // codeTail encodes or decodes the optional end of a consumer's row.
 func (s *consumerRow) codeTail(c *codec.Coder) {
-	more := s.lateness != lateness{}
+	more := s.lateness != lateness{} || s.Position != 0
 	s.progress.code(c, more)
 	if c.Tail(more) {
 		c.Bool(&s.Reads)
 		c.U8((*uint8)(&s.Action))
 		c.U64(&s.OldestTag)
 		c.U64(&s.NewestTag)
+	}
+	if c.Tail(s.Position != 0) {
+		c.U32((*uint32)(&s.Position))
 	}
 }
 
@@ -114,7 +117,7 @@ func (m *Machine) releaseLate(h *channel, c *consumer, tag uint64, limit int64) 
 		c.suspend(&m.context, tag, limit)
 	}
 	h.Lapsed = max(h.Lapsed, tag)
-	m.cause = TroubleLate
+	m.cause = FaultLate
 	m.giveBack(h, tag, entry.Released)
 	m.cause = ""
 }

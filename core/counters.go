@@ -1,6 +1,10 @@
 package core
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
+)
 
 // Counters count what has passed through a vhost since this replica of it was loaded. They are no
 // part of the state: they are neither stored nor in the fingerprint, and replicas that were loaded
@@ -44,6 +48,12 @@ type QueueCounters struct {
 	Delivered, DeliveredNoAck             uint64
 	Redelivered                           uint64
 	Got, GotNoAck, GotEmpty, Acknowledged uint64
+}
+
+func (c *QueueCounters) read(x *entry.ReaderNote) {
+	c.Delivered += uint64(x.Delivered)
+	c.DeliveredNoAck += uint64(x.DeliveredNoAck)
+	c.Acknowledged += uint64(x.Settled)
 }
 
 // ExchangeCounters count the messages that have passed through one exchange since this replica was

@@ -59,9 +59,9 @@ func (m *Machine) noteDeath(q *queue, r *ready.Ref, why annotation.Reason) {
 	case annotation.Expired:
 		q.vhost.ends(&m.context, StepExpired, r, q.ID, "")
 	case annotation.MaxLength:
-		q.vhost.ends(&m.context, StepDropped, r, q.ID, TroubleQueueFull)
+		q.vhost.ends(&m.context, StepDropped, r, q.ID, FaultQueueFull)
 	case annotation.DeliveryLimit:
-		q.vhost.ends(&m.context, StepDropped, r, q.ID, TroubleDeliveryLimit)
+		q.vhost.ends(&m.context, StepDropped, r, q.ID, FaultDeliveryLimit)
 	}
 	q.vhost.deadLettered.count(q, why)
 }

@@ -34,6 +34,7 @@
 //   - codec, packed: the encoding of rows; compact tables for the rows of a backlog
 //   - timerheap, logref: the order of deadlines; the counts of references to the log
 //   - restoreplan, arrival, sizes: the items of a restore; the estimated ages of a fragment's messages; sums of bytes
+//   - effect, positions, lineage: the effects and their encodings; the positions of streams; names of messages across promotions
 //
 // # Files
 //
@@ -53,7 +54,7 @@
 //	channel      opening and closing channels, replies, refusals, confirms, basic.qos; deliveries in flight (_flight)
 //	               Owns: channel. Writes: consume, counters, machine, row, session.
 //	consume      consumers, cancels, basic.get, deliveries, credit, single active consumers, acknowledgement timeouts
-//	               Owns: consumer. Writes: channel, counters, effect, machine, row, teardown.
+//	               Owns: consumer. Writes: channel, counters, machine, row, teardown.
 //	context      the context, and the recording of changed rows
 //	               Owns: context. Writes: row.
 //	counters     statistics, which are not replicated; the code that causes an event counts it
@@ -66,10 +67,10 @@
 //	               Owns: delayed. Writes: annotations, deadletter, machine, queue, row, vhost.
 //	duplicates   exchanges and queues that deduplicate by a header
 //	               Owns: keyCache, storedKey. Writes: budget, counters, deadletter, machine, publish, row, tx.
-//	effect       the output of Apply and its codes; its encoding (_codec) for nodes without a replica (_feed)
+//	effect       the output of Apply; its encoding (_codec) for nodes without a replica (_feed)
 //	               Writes: node.
 //	exact        exact sessions, which a sidecar resumes: transcripts, leases, repeated commands
-//	               Owns: transcript, page. Writes: annotations, channel, consume, counters, effect, machine, query, row, session, tx.
+//	               Owns: transcript, page. Writes: channel, consume, counters, machine, query, row, session, tx.
 //	exchange     declaring and deleting exchanges; the built-in ones (_builtin); hashing exchanges
 //	               Owns: exchange. Writes: binding, duplicates, queue, row.
 //	exported     the names from internal packages that core's API includes
@@ -93,15 +94,15 @@
 //	node         registrations, addresses and alarms of nodes; the loss of unsynced entries
 //	               Owns: node, reserveRow. Writes: machine, vhost.
 //	observe      incidents of messages, for searches of the message history
-//	               Owns: observation. Writes: effect.
+//	               Owns: observation.
 //	policy       storing and matching (_match) policies; deriving the settings of a queue or exchange
 //	               Owns: policy, queue.set. Writes: budget, deferred, queue, row, vhost.
 //	publish      the path of a published message, from its command to its confirm or return
-//	               Owns: publication. Writes: budget, counters, effect, exchange, queue, teardown, vhost.
+//	               Owns: publication. Writes: budget, counters, exchange, queue, teardown, vhost.
 //	pull         moving messages between the fragments of a vhost
 //	               Owns: pulls. Writes: annotations, budget, delayed, row, trace, vhost.
 //	query        a View's listings and their types; previews for early answers
-//	               Writes: channel, counters, effect, publish, session.
+//	               Writes: channel, counters, publish, session.
 //	queue        declaring, deleting, purging and pausing queues; moves; ready messages (_ready); TTLs and length limits (_expiry)
 //	               Owns: queue. Writes: channel, counters, duplicates, machine, observe, row, session, settle, vhost.
 //	relocate     moving a vhost to other groups: the export and import of all its rows
@@ -110,7 +111,7 @@
 //	repair       an operator's commands for single messages
 //	               Owns: sessionTally. Writes: delayed.
 //	restore      reading one vhost out of a backup (_salvage), and rebuilding it
-//	               Owns: restoredBacklog. Writes: effect, machine, relocate, session, stream, vhost.
+//	               Owns: restoredBacklog. Writes: machine, relocate, session, stream, vhost.
 //	route        routing by selectors, CC keys and properties
 //	               Writes: publish.
 //	row          table numbers, checkpoints (_checkpoint) and loading (_load)
@@ -121,9 +122,9 @@
 //	settle       acknowledgements, rejects, requeues, counts of failures and delivery limits
 //	               Owns: loop, releases. Writes: annotations, channel, counters, machine, tx, vhost.
 //	sidetable    optional per-message rows, and the parts of large bodies
-//	               Owns: sideRow, content. Writes: effect, row.
-//	stream       streams, their segments and retention, and their consumers (_reader)
-//	               Owns: streamState, bookmark. Writes: effect, row, session.
+//	               Owns: sideRow, content. Writes: row.
+//	stream       streams, their segments and retention, their consumers (_reader), and their positions
+//	               Owns: streamState, position, bookmark. Writes: row, session.
 //	subscriber   MQTT: subscriptions, exactly-once handshakes, retained messages and wills
 //	               Owns: subscriber, storedMessage. Writes: budget, channel, delayed, fragment, machine, publish, query, queue, row,
 //	               session, vhost.
@@ -135,7 +136,7 @@
 //	               Owns: queueSlack, vhostDelays. Writes: budget, consume, context, deferred, delayed, exact, machine, queue, session,
 //	               subscriber, vhost.
 //	trace        message tracing
-//	               Owns: traced. Writes: annotations, effect, row.
+//	               Owns: traced. Writes: row.
 //	tx           transactions
 //	               Owns: pending, settled. Writes: budget, channel, consume, counters, delayed, exact, machine, publish, query, session,
 //	               vhost.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/effect"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
@@ -55,7 +56,7 @@ func (c *feedEncoder) add(e *Effect) {
 		c.last = e.Loc
 		c.bodies = append(c.bodies, e.Record...)
 	}
-	codeEffect(c.item(record), e, record == recordInline)
+	effect.CodeEffect(c.item(record), e, record == recordInline)
 }
 
 // DecodeEffects adds the effects of Feeds.Encode to fx. Their records point into bodies, which may
@@ -69,7 +70,7 @@ func DecodeEffects(fx *Effects, effects, bodies []byte) (index uint64, summary *
 		switch kind {
 		case recordNone, recordInline, recordNext, recordSame:
 			e := appended(&fx.List)
-			codeEffect(&c, e, kind == recordInline)
+			effect.CodeEffect(&c, e, kind == recordInline)
 			if kind == recordNext {
 				if last = nil; int(e.Size) <= len(bodies) {
 					last = bodies[:e.Size:e.Size]
@@ -88,7 +89,7 @@ func DecodeEffects(fx *Effects, effects, bodies []byte) (index uint64, summary *
 			fx.Rebound = true
 			codeSummary(&c, summary)
 		case itemStep:
-			codeStep(&c, allocated(appended(&fx.Steps)))
+			effect.CodeStep(&c, codec.Allocated(appended(&fx.Steps)))
 		case itemEvent:
 			codeEvent(&c, appended(&fx.Events))
 		case itemTap:
@@ -110,47 +111,6 @@ func appended[T any](list *[]T) *T {
 	var zero T
 	*list = append(*list, zero)
 	return &(*list)[len(*list)-1]
-}
-
-func codeEffect(c *codec.Coder, e *Effect, withRecord bool) {
-	for _, v := range []*uint8{(*uint8)(&e.Kind), (*uint8)(&e.Command), (*uint8)(&e.Code), (*uint8)(&e.State), (*uint8)(&e.Outcome)} {
-		c.U8(v)
-	}
-	status := e.Status != nil
-	sequence := e.Sequence != 0
-	c.Bools(&e.Redelivered, &e.Resent, &e.NoAck, &e.Active, &e.Windowed, &status, &e.Unsynced, &e.Grouped,
-		&e.Exact, &e.Numbered, &sequence)
-	if sequence {
-		c.U32(&e.Sequence)
-	}
-	c.U16(&e.Channel)
-	for _, v := range []*uint32{&e.Count, &e.Messages, &e.Consumers} {
-		c.U32(v)
-	}
-	for _, v := range []*uint64{&e.Session, &e.Epoch, &e.Node, &e.Tag, &e.Request, &e.Incarnation} {
-		c.U64(v)
-	}
-	c.Text(&e.Name)
-	c.Text(&e.Text)
-	if status {
-		codeSessionStatus(c, allocated(&e.Status))
-	}
-	codeContent(c, &e.Content, withRecord)
-}
-
-func codeContent(c *codec.Coder, x *Content, withRecord bool) {
-	extra := x.Extra != nil
-	c.Bool(&extra)
-	c.U64(&x.Number)
-	c.U64((*uint64)(&x.Loc))
-	c.U32(&x.Size)
-	c.Parts(&x.Parts)
-	if withRecord {
-		c.Bytes(&x.Record)
-	}
-	if extra {
-		codeExtra(c, allocated(&x.Extra))
-	}
 }
 
 func codeEvent(c *codec.Coder, e *Event) {
@@ -177,71 +137,10 @@ func codeTap(c *codec.Coder, t *Tap) {
 	c.U16(&t.Channel)
 	c.Texts(&t.Routed)
 	c.Bool(&t.Redelivered)
-	codeContent(c, &t.Content, true)
+	effect.CodeContent(c, &t.Content, true)
 }
 
 func codeStreamEnd(c *codec.Coder, x *StreamEnd) {
 	c.U64(&x.Stream)
 	c.U64(&x.Next)
-}
-
-// allocated returns *p, which it allocates if that is nil.
-func allocated[T any](p **T) *T {
-	if *p == nil {
-		*p = new(T)
-	}
-	return *p
-}
-
-func codeSessionStatus(c *codec.Coder, s *SessionStatus) {
-	inFlight := int64(s.InFlight)
-	released := int64(s.Released)
-	c.U8((*uint8)(&s.State))
-	c.U32(&s.Expiry)
-	c.Bool(&s.KeepInFlight)
-	c.I64(&inFlight)
-	c.I64(&released)
-	s.InFlight = int(inFlight)
-	s.Released = int(released)
-	codec.Each(c, &s.Channels, func(h *ChannelStatus) {
-		c.U16(&h.Number)
-		c.U64(&h.Highest)
-		c.U64s(&h.InFlight)
-	})
-	codec.Each(c, &s.Publishers, func(p *PublisherStatus) {
-		c.Text(&p.Name)
-		c.U64(&p.Last)
-	})
-}
-
-func codeExtra(c *codec.Coder, x *Extra) {
-	step := x.Step != nil
-	c.Bools(&x.Counted, &x.Waited, &x.Moved, &x.NewKey, &step)
-	for _, v := range []*uint32{&x.Failed, &x.Acquired, &x.EarlierFailures} {
-		c.U32(v)
-	}
-	for _, v := range []*string{&x.Exchange, &x.RoutingKey, &x.FirstQueue, &x.FirstReason} {
-		c.Text(v)
-	}
-	c.Bytes(&x.Remarks)
-	codec.Each(c, &x.Deaths, func(d *Death) { d.Code(c) })
-	if step {
-		codeStep(c, allocated(&x.Step))
-	}
-}
-
-func codeStep(c *codec.Coder, s *Step) {
-	c.U8((*uint8)(&s.Kind))
-	c.Text((*string)(&s.Trouble))
-	c.Bool(&s.Multiple)
-	for _, v := range []*string{&s.Trace, &s.Vhost, &s.Queue} {
-		c.Text(v)
-	}
-	for _, v := range []*uint32{&s.QueueID, &s.Attempt, &s.Queues} {
-		c.U32(v)
-	}
-	for _, v := range []*uint64{&s.Node, &s.Number, &s.Origin, &s.Tag, &s.Letter, &s.Generation} {
-		c.U64(v)
-	}
-	c.I64(&s.Stamp)
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/effect"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
@@ -71,9 +72,9 @@ func roundTrips[T any](t *testing.T, code func(*codec.Coder, *T), leftOut func(p
 
 func TestEveryFieldReachesAFedNode(t *testing.T) {
 	applied := regexp.MustCompile(`Step\.Applied$`).MatchString // the receiver sets it
-	roundTrips(t, func(c *codec.Coder, e *Effect) { codeEffect(c, e, true) }, applied)
+	roundTrips(t, func(c *codec.Coder, e *Effect) { effect.CodeEffect(c, e, true) }, applied)
 	roundTrips(t, codeTap, applied)
-	roundTrips(t, codeStep, applied)
+	roundTrips(t, effect.CodeStep, applied)
 	roundTrips(t, func(c *codec.Coder, e *Event) {
 		codeEvent(c, e)
 		e.Headers, e.encoded = e.AllHeaders(), nil
@@ -143,12 +144,12 @@ func FuzzDecodeEffects(f *testing.F) {
 		}
 		for _, e := range fx.List {
 			out := codec.Coder{Encoding: true}
-			codeEffect(&out, &e, true)
+			effect.CodeEffect(&out, &e, true)
 			in, again := codec.Coder{Buf: out.Buf}, Effect{}
 			if len(e.Record) == 0 {
 				e.Record = nil
 			}
-			codeEffect(&in, &again, true)
+			effect.CodeEffect(&in, &again, true)
 			if in.Err != nil || !reflect.DeepEqual(e, again) {
 				t.Fatalf("%+v has become %+v: %v", e, again, in.Err)
 			}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/effect"
 	"github.com/understudy-mq/understudy/core/internal/lists"
 )
 
@@ -135,7 +136,7 @@ func (f *Feeds) move(m *Machine, fx *Effects) {
 	}
 	lists.Divide(&fx.List, fx.begun, &f.others.List, func(e *Effect) (stays, goes bool) {
 		switch {
-		case e.Session == 0 && !e.answersNode(): // for every node
+		case e.Session == 0 && !answersNode(e): // for every node
 			return fx.Node == f.Self, e.Kind == EffectLink
 		case e.Kind == EffectAttached:
 			f.brief(m.node(e.Node), fx)
@@ -245,7 +246,7 @@ func (f *Feeds) Encode(node uint64, withBodies bool) (effects, bodies []byte) {
 	}
 	for _, x := range o.Steps {
 		if x.Node == node && x.Kind != StepPublished && x.Kind != StepDelivered { // these two kinds are encoded within their effects
-			codeStep(c.item(itemStep), x)
+			effect.CodeStep(c.item(itemStep), x)
 		}
 	}
 	for i := range o.Events {

@@ -259,6 +259,7 @@ func (s *session) continueConsumers(cx *context) {
 		for _, c := range h.consumers {
 			if c.queue.stream != nil && !c.Claim {
 				c.beginReading(cx).Resent = true
+				c.reviewTurn(cx)
 			}
 		}
 	}

@@ -148,7 +148,8 @@ func (m *Machine) suspendConsumers(s *session) bool {
 		m.steps += (1 + len(h.consumers)) * stepsVisit
 		for _, c := range h.consumers {
 			q := c.queue
-			if q.stream != nil { // a reader withholds no messages
+			if q.stream != nil { // a reader withholds no messages, once it has offered its turn
+				c.reviewTurn(&m.context)
 				continue
 			}
 			row := codec.Coder{Encoding: true}

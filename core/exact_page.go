@@ -2,6 +2,7 @@ package core
 
 import (
 	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/effect"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
@@ -44,7 +45,7 @@ func (p *page) add(e *Effect) []message.Part {
 	added := p.Contents[from:]
 	contents := uint64(len(added))
 	c := codec.Coder{Buf: p.Effects, Encoding: true}
-	codeStoredEffect(&c, e, &contents)
+	effect.CodeStored(&c, e, &contents)
 	p.Effects = c.Buf
 	p.Count++
 	p.bodies += partsBytes(added)
@@ -58,7 +59,7 @@ func (p *pageRow) appendEffects(list []Effect) (_ []Effect, ok bool) {
 	for i := range min(p.Count, pageEffects) {
 		var contents uint64
 		e := appended(&list)
-		codeStoredEffect(&c, e, &contents)
+		effect.CodeStored(&c, e, &contents)
 		e.Numbered = true
 		e.Sequence = uint32(p.First) + i
 		if contents > uint64(len(rest)) {
@@ -74,56 +75,4 @@ func (p *pageRow) appendEffects(list []Effect) (_ []Effect, ok bool) {
 		rest = rest[contents:]
 	}
 	return list, c.Err == nil && len(c.Buf)+len(rest) == 0 && p.Count > 0 && p.Count <= pageEffects
-}
-
-// codeStoredEffect codes the fields of an effect that are the same on every replica and for every connection.
-// contents is the number of its elements in pageRow.Contents.
-func codeStoredEffect(c *codec.Coder, e *Effect, contents *uint64) {
-	extra := storedExtra(e.Extra)
-	hasExtra := extra != nil
-	hasStatus := e.Status != nil
-	c.U8((*uint8)(&e.Kind))
-	c.Bools(&e.Redelivered, &e.NoAck, &e.Windowed, &e.Grouped, &e.Active, &hasExtra, &hasStatus, &e.Resent)
-	c.U16(&e.Channel)
-	c.U64(&e.Tag)
-	c.U64(&e.Number)
-	c.Text(&e.Name)
-	c.U64(contents)
-	if hasExtra {
-		codeExtra(c, allocated(&extra))
-	}
-	if !c.Encoding {
-		e.Extra = extra
-	}
-	if e.Kind == EffectDelivered {
-		return
-	}
-	c.U8((*uint8)(&e.Command))
-	c.U8((*uint8)(&e.Code))
-	c.U8((*uint8)(&e.Outcome))
-	c.U32(&e.Count)
-	c.U32(&e.Messages)
-	c.U32(&e.Consumers)
-	c.Text(&e.Text)
-	if hasStatus {
-		codeSessionStatus(c, allocated(&e.Status))
-	}
-	if e.Kind == EffectReading {
-		c.U64(&e.Request)
-		c.U64(&e.Incarnation)
-		c.Bytes(&e.Record)
-	}
-}
-
-// storedExtra returns x without its trace step, which only the client's node has.
-func storedExtra(x *Extra) *Extra {
-	if x == nil || x.Step == nil {
-		return x
-	}
-	if !x.Moved && !x.Waited && x.Failed == 0 && x.Acquired == 0 && x.Remarks == nil { // as in extraOf
-		return nil
-	}
-	stored := *x
-	stored.Step = nil
-	return &stored
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/effect"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 )
 
@@ -33,7 +34,7 @@ func (t *transcript) deliveriesUpTo(cx *context, last uint64) iter.Seq[sentDeliv
 			for number := p.First; number <= min(p.last(), last); number++ {
 				var e Effect
 				var contents uint64
-				codeStoredEffect(&c, &e, &contents)
+				effect.CodeStored(&c, &e, &contents)
 				delivers := e.Kind == EffectDelivered || e.Kind == EffectGot
 				if delivers && number > t.Received && !yield(sentDelivery{e.Channel, e.Tag, e.Number}) {
 					return
@@ -118,7 +119,7 @@ func (m *Machine) undoDelivery(h *channel, tag uint64, flags uint32) {
 	r, q := h.takeFlight(&m.context, tag)
 	r.Flags = r.Flags&^flagNoAck | flags
 	if m.observer != nil {
-		m.observer.returned(h, q, r, TroubleConnection)
+		m.observer.returned(h, q, r, FaultConnection)
 	}
 	if q == nil {
 		m.dispose(h.session.vhost, nil, &r.Ref)

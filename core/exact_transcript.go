@@ -5,6 +5,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/effect"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/invariant"
@@ -215,9 +216,9 @@ func (m *Machine) weighDelivery(t *transcript, e *Effect) {
 	t.unsealedEffects++
 	t.unsealedBytes += int(e.Size) + partsBytes(e.Parts)
 	m.steps += len(e.Parts) * stepsVisit
-	if extra := storedExtra(e.Extra); extra != nil {
+	if extra := effect.StoredExtra(e.Extra); extra != nil {
 		m.coder = codec.Coder{Buf: m.coder.Buf[:0], Encoding: true}
-		codeExtra(&m.coder, extra)
+		effect.CodeExtra(&m.coder, extra)
 		t.unsealedBytes += len(m.coder.Buf)
 		m.steps += len(m.coder.Buf) / 2
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/annotation"
 	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
+	"github.com/understudy-mq/understudy/core/internal/positions"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/internal/system"
 	"github.com/understudy-mq/understudy/core/message"
@@ -129,7 +130,7 @@ func TestAttemptsLookAsTheirFormatSays(t *testing.T) {
 	begun := []entry.Attempt{{Tag: 300, QoS: 2, Retain: true, Identifiers: []uint32{301}}}
 	row, state := codec.Coder{Encoding: true}, codec.Coder{Encoding: true}
 	(&handshakesRow{attemptsRow: attemptsRow{Begun: begun, Epoch: 302, Unsent: []uint64{303}, UnsentFrom: 304}}).code(&row)
-	(&SubscriberState{NextTag: 302, Begun: begun, Unsent: []uint64{303}, ReportPending: true}).code(&state)
+	(&SubscriberState{NextTag: 302, Begun: begun, Unsent: []uint64{303}, ReportPending: true}).Code(&state)
 	golden.Check(t, "testdata/attempts.golden", fmt.Sprintf("handshakes %x\nsubscriber state %x\n", row.Buf, state.Buf))
 }
 
@@ -170,6 +171,22 @@ func TestDelaysOfTheBrokerLookAsTheirFormatSays(t *testing.T) {
 		fmt.Fprintf(&now, "%T %x\n", row, c.Buf)
 	}
 	golden.Check(t, "testdata/timers.golden", now.String())
+}
+
+func TestPositionsLookAsTheirFormatSays(t *testing.T) {
+	var now strings.Builder
+	chosen, ofSession := &position{}, &position{}
+	for i, x := range fieldsOf(reflect.ValueOf(&ofSession.Row).Elem(), "") {
+		sample(x.value, i, true)
+	}
+	chosen.Row = ofSession.Row
+	chosen.Reader = positions.Reader{}
+	for _, o := range []object{chosen, ofSession, &consumer{consumerRow: consumerRow{Position: 300}}} {
+		c := codec.Coder{Encoding: true}
+		o.code(&c)
+		fmt.Fprintf(&now, "key %x row %x\n", o.key(nil), c.Buf)
+	}
+	golden.Check(t, "testdata/positions.golden", now.String())
 }
 
 // The golden file has one stored row per table, with a distinct value in each field, under the
@@ -215,6 +232,10 @@ func TestRowsLookAsTheirFormatSays(t *testing.T) {
 		if k, ok := o.(*handshakes); ok {
 			k.attemptsRow = attemptsRow{} // TestAttemptsLookAsTheirFormatSays covers it
 			fields = fields[:slices.IndexFunc(fields, func(x rowField) bool { return x.name == ".Begun.Tag" })]
+		}
+		if c, ok := o.(*consumer); ok {
+			c.Position = positions.None // TestPositionsLookAsTheirFormatSays covers it
+			fields = slices.DeleteFunc(fields, func(x rowField) bool { return x.name == ".Position" })
 		}
 		if x, ok := o.(*deferredCommand); ok {
 			x.Parts = nil // TestTasksLookAsTheirFormatSays covers them

@@ -2,6 +2,7 @@ package core
 
 import (
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/lineage"
 	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/invariant"
 )
@@ -9,7 +10,7 @@ import (
 // gapWide and gapNarrow are how far 64-bit and 32-bit counters jump at a promotion, so that numbers
 // assigned by the primary's unreplicated entries are not reused.
 const (
-	gapWide   = 1 << 40
+	gapWide   = lineage.Gap
 	gapNarrow = 1 << 20
 )
 

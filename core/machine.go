@@ -182,7 +182,7 @@ type current struct {
 	payer      *vhost           // is charged for the steps; may be nil
 	resumed    *deferredCommand // the command's row, if it was deferred
 	unfinished bool             // the deferred command must continue in a later entry
-	cause      Trouble          // why deliveries are requeued without a settlement, for traces
+	cause      Fault            // why deliveries are requeued without a settlement, for traces
 	actor      string           // the user of the command, for events; "" for the broker
 	multiple   bool             // the settlement covers all tags up to its last one
 	notBefore  int64            // stamp before which requeued messages stay delayed; 0 for none
@@ -593,6 +593,10 @@ func (m *Machine) applyOnChannel(cmd entry.Command) {
 		m.applyCancel(x)
 	case *entry.Progress:
 		m.applyProgress(x)
+	case *entry.ReaderNote:
+		m.applyReaderNote(x)
+	case *entry.PositionSet:
+		m.applyPositionSet(x)
 	case *entry.Discharge:
 		m.applyDischarge(x)
 	case *entry.Modify:

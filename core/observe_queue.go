@@ -72,7 +72,7 @@ func (o *observation) acknowledged(h *channel, r ledger.Record, multiple bool) {
 
 // returned reports a delivery that has ended without an acknowledgement or a rejection. q is nil if
 // the queue was deleted.
-func (o *observation) returned(h *channel, q *queue, r ledger.Record, cause Trouble) {
+func (o *observation) returned(h *channel, q *queue, r ledger.Record, cause Fault) {
 	kind := IncidentRequeued
 	text := "requeued, because its client gave it back or closed the channel"
 	switch {
@@ -82,11 +82,11 @@ func (o *observation) returned(h *channel, q *queue, r ledger.Record, cause Trou
 	case r.Flags&flagNoAck != 0:
 		kind = IncidentDropped
 		text = "dropped: its consumer used automatic acknowledgement, and ended before the message was known to be sent"
-	case cause == TroubleLate:
+	case cause == FaultLate:
 		text = "requeued, because the acknowledgement timed out"
-	case cause == TroubleConnection:
+	case cause == FaultConnection:
 		text = "requeued, because the connection was lost"
-	case cause == TroubleNode:
+	case cause == FaultNode:
 		text = "requeued, because its client's node went down"
 	}
 	o.flight(kind, h, r, text)

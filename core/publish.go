@@ -142,14 +142,14 @@ func (m *Machine) rejectPublish(h *channel, p *publication, full *queue) {
 	h.confirm(&m.context, EffectNacked, full.Name)
 	p.routes = p.routes[:0]
 	if p.traced != nil {
-		m.published(h, p, r.Number, TroubleQueueFull)
+		m.published(h, p, r.Number, FaultQueueFull)
 	}
 }
 
 // enqueuePublish is the fourth stage. It stores the message at its delayed exchanges and in its
 // queues, or else drops or returns it. number is 0 if the message is only delayed, and cause is set
 // if it was returned.
-func (m *Machine) enqueuePublish(h *channel, p *publication) (number uint64, cause Trouble) {
+func (m *Machine) enqueuePublish(h *channel, p *publication) (number uint64, cause Fault) {
 	s, v := h.session, h.session.vhost
 	for _, exchange := range p.held {
 		m.delay(s, exchange, p)
@@ -199,7 +199,7 @@ func (v *vhost) numberPublish(cx *context, p *publication) ready.Ref {
 }
 
 // confirmPublish is the last stage. It confirms the publish, and reports it if it is traced.
-func (m *Machine) confirmPublish(h *channel, p *publication, number uint64, cause Trouble) {
+func (m *Machine) confirmPublish(h *channel, p *publication, number uint64, cause Fault) {
 	if p.partial {
 		h.confirm(&m.context, EffectNacked, NackPartial)
 	} else if e := h.confirm(&m.context, EffectConfirmed, ""); e != nil {
@@ -240,7 +240,7 @@ func (m *Machine) enqueueAll(v *vhost, routes []uint32, r ready.Ref, x *messageM
 }
 
 // unroutable drops a message without a queue, or returns it to its publisher if it is mandatory.
-func (m *Machine) unroutable(h *channel, p *publication, r *ready.Ref) (cause Trouble) {
+func (m *Machine) unroutable(h *channel, p *publication, r *ready.Ref) (cause Fault) {
 	returned := p.returnable(&m.context)
 	if m.observer != nil {
 		m.observer.unroutable(h.session.vhost, string(p.record.Exchange), returned)
@@ -250,7 +250,7 @@ func (m *Machine) unroutable(h *channel, p *publication, r *ready.Ref) (cause Tr
 	if !returned {
 		h.session.counters().Dropped++
 	} else {
-		cause = TroubleNoRoute
+		cause = FaultNoRoute
 		h.giveReturn(&m.context, Content{Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Record: p.cmd.Record}, p.parts)
 	}
 	m.live.RemoveParts(p.parts)

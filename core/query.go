@@ -252,7 +252,8 @@ func (c *consumer) reading() *ReadingInfo {
 	if !c.Reads {
 		return nil
 	}
-	return &ReadingInfo{Offset: c.Offset, Lag: c.queue.stream.from(c.Offset)}
+	at, _ := c.start()
+	return &ReadingInfo{Offset: at.Offset, Lag: c.queue.stream.from(at.Offset)}
 }
 
 // from returns the number of messages at or after offset.

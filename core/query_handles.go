@@ -30,8 +30,8 @@ func (m *View) Handles(vhost string) (h Handles) {
 	}
 	h.queued, _ = m.Lineage(vhost, 0)
 	h.delayed = h.queued
-	h.delayed.next = v.Delayed + 1
-	h.delayed.nextPulled = 0
+	h.delayed.Next = v.Delayed + 1
+	h.delayed.NextPulled = 0
 	h.fragment = int(v.fragment)
 	return h
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/internal/annotation"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
 )
@@ -259,7 +260,7 @@ func (m *View) delayedHolding(x *delayed) (h Holding) {
 		h.Number = heldBack | x.ID
 		h.BCC = x.Annotations.BCC
 		if x.Annotations.Moved {
-			x.Annotations.DescribeDeaths(&allocated(&h.Extra).Shown)
+			x.Annotations.DescribeDeaths(&codec.Allocated(&h.Extra).Shown)
 		}
 	}
 	if h.State == HoldingLetter {

@@ -345,13 +345,8 @@ func within[O, T listed](at *Place, owners []O, has func(O) []T, limit int, visi
 	at.ended = true
 }
 
-// The types Place, a listing's cursor, and Lineage are opaque. They need an encoding because a node
-// without a replica sends its queries to another node.
-
-const (
-	placeFormat   = "%q %d %d %d %t %t"
-	lineageFormat = "%q %d %d %q %d %q"
-)
+// placeFormat encodes a Place, because a node without a replica sends its queries to another node.
+const placeFormat = "%q %d %d %d %t %t"
 
 // MarshalBinary implements encoding.BinaryMarshaler.
 func (p Place) MarshalBinary() ([]byte, error) {
@@ -361,17 +356,5 @@ func (p Place) MarshalBinary() ([]byte, error) {
 // UnmarshalBinary implements encoding.BinaryUnmarshaler.
 func (p *Place) UnmarshalBinary(b []byte) error {
 	_, err := fmt.Sscanf(string(b), placeFormat, &p.name, &p.id, &p.in, &p.tag, &p.begun, &p.ended)
-	return err
-}
-
-// MarshalBinary implements encoding.BinaryMarshaler.
-func (l Lineage) MarshalBinary() ([]byte, error) {
-	return fmt.Appendf(nil, lineageFormat, l.name, l.next, l.present.Number, l.present.Cluster, l.previous.Number, l.previous.Cluster), nil
-}
-
-// UnmarshalBinary implements encoding.BinaryUnmarshaler.
-func (l *Lineage) UnmarshalBinary(b []byte) error {
-	_, err := fmt.Sscanf(string(b), lineageFormat, &l.name, &l.next, &l.present.Number,
-		&l.present.Cluster, &l.previous.Number, &l.previous.Cluster)
 	return err
 }

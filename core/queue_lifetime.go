@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/internal/route"
 	"github.com/understudy-mq/understudy/core/message"
@@ -80,7 +81,7 @@ func (c *consumer) describeToMover(cx *context, e *Effect, r *ready.Ref) {
 		hidden = append(hidden, message.Field{Key: route.CopyHeaders[1], Value: keys})
 	}
 	if hidden != nil {
-		extra := allocated(&e.Extra)
+		extra := codec.Allocated(&e.Extra)
 		extra.Remarks = message.AppendTable(slices.Clip(extra.Remarks), hidden)
 	}
 }
@@ -91,7 +92,7 @@ const RemarkExpires = "x-expires-at"
 
 func (q *queue) describeExpiry(e *Effect, r *ready.Ref) {
 	if at := q.expiresAt(r); at != 0 && q.vhost.has(feature.SubscribersSeeExpiry) {
-		extra := allocated(&e.Extra)
+		extra := codec.Allocated(&e.Extra)
 		extra.Remarks = message.AppendTable(slices.Clip(extra.Remarks), message.Table{{Key: RemarkExpires, Value: at}})
 	}
 }

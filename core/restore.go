@@ -170,6 +170,8 @@ func (r *restorer) add(x *restoreplan.Item) error {
 		return r.command(x)
 	case restoreplan.ItemPiece:
 		return r.piece(x)
+	case restoreplan.ItemPosition:
+		return r.position(x)
 	case restoreplan.ItemSegment:
 		return r.segment(x)
 	case restoreplan.ItemMessage, restoreplan.ItemStreamed, restoreplan.ItemDelayed, restoreplan.ItemRetained, restoreplan.ItemUserRetained:

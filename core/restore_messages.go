@@ -6,7 +6,9 @@ import (
 	"math"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/groupkey"
+	"github.com/understudy-mq/understudy/core/internal/positions"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/internal/restoreplan"
 	"github.com/understudy-mq/understudy/core/internal/route"
@@ -37,7 +39,7 @@ type restoredBacklog struct {
 // addRestored adds a message that is about to enter a queue to its restoredBacklog.
 func (q *queue) addRestored(cx *context, number, body uint64) {
 	if (q.trims || q.set.Expires != none) && cx.has(feature.RestoredMessagesStay) {
-		b := &allocated(&q.Slack).Restored
+		b := &codec.Allocated(&q.Slack).Restored
 		b.Last = number
 		b.Messages++
 		b.Bytes += body
@@ -52,7 +54,7 @@ func (q *queue) awaitsRestored() bool { return q.vhost.delayedRestored > 0 && q.
 // bind restores a binding of a queue.
 func (r *restorer) bind(x *entry.QueueBind, barred ReportSet) error {
 	if q := r.v.queueByName[x.Destination]; q != nil && q.set.Expires != none && r.m.has(feature.RestoredMessagesStay) {
-		allocated(&q.Slack).Restored.Bound = true
+		codec.Allocated(&q.Slack).Restored.Bound = true
 		r.m.touch(q)
 	}
 	return r.change(x, barred)
@@ -239,6 +241,21 @@ func (r *restorer) segment(x *restoreplan.Item) error {
 	s.Next = x.Offset
 	r.m.steps += stepsObject
 	r.m.touch(s)
+	return nil
+}
+
+func (r *restorer) position(x *restoreplan.Item) error {
+	s, err := r.stream(x.Name)
+	if err != nil {
+		return err
+	}
+	var row positions.Row
+	c := codec.Coder{Buf: x.Content}
+	row.Code(&c)
+	if code, _ := s.refuseName(row.Name); c.Err != nil || code != CodeOK || row.Name == "" || !r.m.has(feature.StreamPositions) {
+		return errItem
+	}
+	s.restorePosition(&r.m.context, row)
 	return nil
 }
 

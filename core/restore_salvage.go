@@ -98,6 +98,9 @@ func (x *salvager) addQueue(q *queue) {
 			found.Segments = append(found.Segments, restoreplan.Segment{First: closed.First, Next: closed.Next, Bytes: closed.Bytes})
 		}
 		found.Segments = append(found.Segments, restoreplan.Segment{First: s.segment.First, Next: s.Next, Bytes: s.segment.Bytes})
+		for _, p := range s.positions {
+			found.Positions = append(found.Positions, p.Row)
+		}
 		x.Streams = append(x.Streams, found)
 		x.Found.Streamed += s.count
 	}

@@ -120,6 +120,8 @@ func (m *Machine) loadOfVhost(t codec.Table, c *codec.Coder) {
 		m.loadNotes(c)
 	case tableStream:
 		m.loadStream(c)
+	case tablePosition:
+		m.loadPosition(c)
 	case tableSegment:
 		m.loadSegment(c)
 	default:

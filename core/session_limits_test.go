@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/positions"
 )
 
 // narrowTenant has a named session that may hold 10 deliveries and 6 consumers, and 8 items in its
@@ -100,8 +101,21 @@ func TestAForgottenIncarnationIsCounted(t *testing.T) {
 	x.reached(counter, 1, "a session of user")
 }
 
-func TestAForgottenStreamPositionIsCounted(t *testing.T) {
+func TestAStreamRefusesAPositionBeyondItsLimit(t *testing.T) {
 	x := newTenant(t, entry.Level)
+	x.do(&entry.Qos{Ref: ref, Prefetch: 1},
+		&entry.QueueDeclare{Ref: ref, Name: "s", Durable: true, Arguments: table("x-queue-type", "stream")})
+	x.each(positions.Max, func(i int) entry.Command { return &entry.PositionSet{Ref: ref, Stream: "s", Name: fmt.Sprint(i)} })
+	for i, name := range []string{"0", "new"} {
+		x.do(&entry.Consume{Ref: ref, Queue: "s", Tag: name, Arguments: table(positions.ArgumentName, name)})
+		if all := x.m.Positions("/", "s"); len(all) != positions.Max || all[0].Readers != 1-i { // a refusal closes the channel
+			t.Errorf("after the reader %q there are %d positions, the first %+v", name, len(all), all[0])
+		}
+	}
+}
+
+func TestAForgottenStreamPositionIsCounted(t *testing.T) {
+	x := newTenant(t, 7)
 	own := entry.Ref{Session: 2, Epoch: 1, Channel: 1}
 	x.do(&entry.Attach{Vhost: "/", Key: "s", Expiry: 60, KeepOnClose: true},
 		&entry.ChannelOpen{Ref: own}, &entry.Qos{Ref: own, Prefetch: 1},

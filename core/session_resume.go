@@ -108,6 +108,7 @@ func (m *Machine) park(h *channel, keep bool) {
 	}
 	for _, c := range h.consumers {
 		c.queue.leave(c)
+		c.leavePosition(&m.context, readerLost)
 		c.Claim = true
 		c.queue.reviewFitting(&m.context)
 		c.queue.setStretched(&m.context, false)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/lineage"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/internal/feature"
@@ -84,6 +85,10 @@ type streamState struct {
 	entry  uint64           // index of the entry that appended the message at Block
 
 	readers []nodeReaders // in no order
+
+	positions []*position            // by name
+	lingering []*position            // those with an Until, in no order
+	named     map[string][]*consumer // the readers of each position, by number
 }
 
 func (s *streamState) key(dst []byte) []byte {
@@ -103,7 +108,7 @@ func (s *streamRow) code(c *codec.Coder) {
 
 // openStream creates the stream state of a queue.
 func (q *queue) openStream() {
-	s := &streamState{streamRow: streamRow{Vhost: q.Vhost, Queue: q.ID}, queue: q}
+	s := &streamState{streamRow: streamRow{Vhost: q.Vhost, Queue: q.ID}, queue: q, named: map[string][]*consumer{}}
 	s.timer = timer{Table: tableStream, Vhost: q.Vhost, ID: uint64(q.ID), Owner: s}
 	q.stream = s
 }
@@ -147,6 +152,7 @@ func (q *queue) eachOfStream(visit func(object)) {
 	if q.stream != nil {
 		visit(q.stream)
 		visitAll(q.stream.closed, visit)
+		visitAll(q.stream.positions, visit)
 	}
 }
 
@@ -401,17 +407,20 @@ func (m *View) StreamSince(vhost, queue string, stamp int64) (stream, offset uin
 func (s *streamState) timing() *timer { return &s.timer }
 
 func (s *streamState) deadline() int64 {
-	x := s.oldest()
+	x, turn := s.oldest(), s.lingerEnd()
 	switch {
 	case s.overfull():
 		return 1
-	case s.queue.set.MaxAge != none && x.Until != 0:
+	case s.queue.set.MaxAge != none && x.Until != 0 && (turn == 0 || x.Until+s.queue.set.MaxAge < turn):
 		return x.Until + s.queue.set.MaxAge
 	}
-	return 0
+	return turn
 }
 
-func (s *streamState) due(m *Machine) { m.retain(s) }
+func (s *streamState) due(m *Machine) {
+	m.retain(s)
+	s.endLingering(&m.context)
+}
 
 // endStream ends the stream of a queue that is deleted.
 func (m *Machine) endStream(q *queue) {
@@ -447,6 +456,6 @@ func (m *View) StreamVhost(stream uint64) string {
 // shovel would deliver some of them twice.
 func (s *streamState) continueStream(cx *context) {
 	all := binary.BigEndian.AppendUint64([]byte(s.Continued), s.Next)
-	s.Continued = string(all[max(len(all)-continuedBytes, 0):])
+	s.Continued = string(all[max(len(all)-lineage.ContinuedBytes, 0):])
 	cx.touch(s)
 }

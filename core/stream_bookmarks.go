@@ -4,16 +4,14 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/positions"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
-// Many libraries cancel their consumers and close their channels before they close the connection. A
-// session that outlives a clean close therefore keeps the positions of its ended stream readers, and
-// a later connection continues from them, as it would after a crash.
+// Before feature.StreamPositions, a session kept the places of its ended stream readers. A later reader still begins its
+// position there.
 
 // bookmarksMax limits the positions of ended readers that a session keeps.
 const bookmarksMax = 256
@@ -25,7 +23,7 @@ type bookmark struct {
 	Start    uint64 // digest of the reader's x-stream-offset
 	Tag      uint64 // digest of its consumer tag
 	Epoch    uint64 // of the connection that ended the reader; 0 if that connection had not resumed it
-	place
+	positions.Place
 }
 
 func (s *sessionRow) codeBookmarks(c *codec.Coder) {
@@ -42,14 +40,8 @@ func (s *sessionRow) codeBookmarks(c *codec.Coder) {
 
 // bookmark returns the reader's present position.
 func (c *consumer) bookmark() bookmark {
-	start, _ := message.TableOf(c.Arguments).Get(argumentOffset)
-	b := bookmark{
-		Queue:    c.Queue,
-		Consumer: c.Number,
-		Start:    xxhash.Sum64(message.AppendTable(nil, message.Table{{Value: start}})),
-		Tag:      xxhash.Sum64String(c.Tag),
-		place:    c.place,
-	}
+	r := positions.ReaderOf("", message.TableOf(c.Arguments), c.Tag)
+	b := bookmark{Queue: c.Queue, Consumer: c.Number, Start: r.Start, Tag: r.Tag, Place: c.Place}
 	if !c.Claim {
 		b.Epoch = c.channel.session.Epoch
 	}
@@ -60,7 +52,7 @@ func (c *consumer) bookmark() bookmark {
 // its client has not resumed yet, because the client may have used the reader's channel for other work.
 func (c *consumer) keepBookmark(cx *context) {
 	s := c.channel.session
-	if (!s.KeepOnClose && !c.Claim) || !cx.has(feature.StreamBookmarks) {
+	if (!s.KeepOnClose && !c.Claim) || !cx.has(feature.StreamBookmarks) || cx.has(feature.StreamPositions) {
 		return
 	}
 	cx.steps += len(s.Bookmarks) + len(c.Arguments)
@@ -93,7 +85,7 @@ func (c *consumer) takeBookmark(cx *context) {
 		found = alike[at]
 	}
 	if found.Epoch != own.Epoch {
-		c.place = found.place
+		c.Place = found.Place
 	}
 	s.Bookmarks = slices.DeleteFunc(s.Bookmarks, func(b bookmark) bool { return b == found })
 	cx.touch(s)

@@ -7,23 +7,20 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/positions"
 	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
 // A reader is a consumer of a stream. The state machine fixes its start, and its node then reads
-// the files directly, within the client's credit. Only its position is logged, periodically, so
-// that a named session's reader can resume there.
-
-// argumentOffset says where a reader begins.
-const argumentOffset = "x-stream-offset"
+// the files directly, within the client's credit. Only its progress is logged, periodically.
 
 // unsettledMax is how many deliveries a reader without a prefetch may have unsettled: its node
 // keeps a note of each.
 const unsettledMax = 1<<16 - 1
 
 // checkReader refuses consumer options that a stream does not support.
-func (q *queue) checkReader(h *channel, x *entry.Consume) (Code, string) {
+func (q *queue) checkReader(cx *context, h *channel, x *entry.Consume) (Code, string) {
 	what := q.vhost.named("queue", q.Name)
 	switch {
 	case h.Granted > 0: // AMQP 1.0 credit limits the deliveries instead of a prefetch
@@ -40,24 +37,18 @@ func (q *queue) checkReader(h *channel, x *entry.Consume) (Code, string) {
 			fmt.Sprintf("invalid arg '%s' for %s of queue type rabbit_stream_queue", settings.ArgumentPriority, what)
 	}
 	if _, wrong := q.stream.place(t, 0); wrong != "" {
-		return CodePreconditionFailed, fmt.Sprintf("invalid arg '%s' for %s: %s", argumentOffset, what, wrong)
+		return CodePreconditionFailed, fmt.Sprintf("invalid arg '%s' for %s: %s", positions.ArgumentOffset, what, wrong)
 	}
-	return CodeOK, ""
-}
-
-// place is a stream consumer's start: the first message at or after Offset that did not arrive
-// before NotBefore.
-type place struct {
-	Offset    uint64
-	NotBefore int64 // Unix ms, 0 for any
+	choice, _ := q.stream.choosePosition(cx, h, x.Arguments, x.Tag)
+	return q.stream.refuseName(choice.Slot.Name(h.session.Key, x.Arguments, x.Tag))
 }
 
 // place returns the start that a consumer's x-stream-offset selects, or an error text.
-func (s *streamState) place(t message.Table, stamp int64) (p place, wrong string) {
+func (s *streamState) place(t message.Table, stamp int64) (p positions.Place, wrong string) {
 	first := s.oldest().First
-	value, ok := t.Get(argumentOffset)
+	value, ok := t.Get(positions.ArgumentOffset)
 	if !ok {
-		return place{Offset: s.Next}, ""
+		return positions.Place{Offset: s.Next}, ""
 	}
 	switch x := value.(type) {
 	case message.Timestamp:
@@ -65,11 +56,11 @@ func (s *streamState) place(t message.Table, stamp int64) (p place, wrong string
 	case string:
 		switch x {
 		case "first":
-			return place{Offset: first}, ""
+			return positions.Place{Offset: first}, ""
 		case "last":
-			return place{Offset: max(s.Block, first)}, ""
+			return positions.Place{Offset: max(s.Block, first)}, ""
 		case "next":
-			return place{Offset: s.Next}, ""
+			return positions.Place{Offset: s.Next}, ""
 		}
 		age, ok := settings.ParseAge(x)
 		if !ok {
@@ -82,9 +73,9 @@ func (s *streamState) place(t message.Table, stamp int64) (p place, wrong string
 	case !ok:
 		return p, settings.Unacceptable(value)
 	case n < 0:
-		return place{Offset: s.fromEnd(uint64(-n))}, ""
+		return positions.Place{Offset: s.fromEnd(uint64(-n))}, ""
 	}
-	return place{Offset: min(uint64(max(n, int64(first))), s.Next)}, ""
+	return positions.Place{Offset: min(uint64(max(n, int64(first))), s.Next)}, ""
 }
 
 // fromEnd returns the offset of the nth message from the end, or of the first if there are fewer.
@@ -98,21 +89,21 @@ func (s *streamState) fromEnd(n uint64) uint64 {
 }
 
 // placeAt returns the start for reading the messages that arrived at or after stamp.
-func (s *streamState) placeAt(stamp int64) place {
+func (s *streamState) placeAt(stamp int64) positions.Place {
 	at, _ := slices.BinarySearchFunc(s.closed, stamp, func(x *closedSegment, stamp int64) int { return cmp.Compare(x.Until, stamp) })
 	switch {
 	case at < len(s.closed):
-		return place{s.closed[at].First, stamp}
+		return positions.Place{Offset: s.closed[at].First, NotBefore: stamp}
 	case s.Until >= stamp:
-		return place{s.First, stamp}
+		return positions.Place{Offset: s.First, NotBefore: stamp}
 	}
-	return place{Offset: s.Next}
+	return positions.Place{Offset: s.Next}
 }
 
 // progress is a stream consumer's stored position.
 type progress struct {
-	Reads bool
-	place // where the consumer resumes
+	Reads           bool
+	positions.Place // where the consumer resumes
 }
 
 // code encodes or decodes a consumer's position in a stream. It writes nothing for other consumers,
@@ -129,8 +120,8 @@ func (p *progress) code(c *codec.Coder, more bool) {
 // sameOffset reports whether two consumes have the same x-stream-offset. A reconnecting client
 // repeats its original request, but means to continue where it stopped.
 func sameOffset(earlier, now []byte) bool {
-	a, _ := message.TableOf(earlier).Get(argumentOffset)
-	b, _ := message.TableOf(now).Get(argumentOffset)
+	a, _ := message.TableOf(earlier).Get(positions.ArgumentOffset)
+	b, _ := message.TableOf(now).Get(positions.ArgumentOffset)
 	return a == b
 }
 
@@ -140,15 +131,38 @@ func (c *consumer) beginReading(cx *context) *Effect {
 	s := c.queue.stream
 	if !c.Reads {
 		c.Reads = true
-		c.place, _ = s.place(message.TableOf(c.Arguments), cx.header.Stamp)
+		c.Place, _ = s.place(message.TableOf(c.Arguments), cx.header.Stamp)
 		c.takeBookmark(cx)
+	}
+	if c.Position == positions.None {
+		c.takePosition(cx)
+	}
+	return c.tellReading(cx)
+}
+
+// start returns the place of a reader, and reports whether it has the turn there.
+func (c *consumer) start() (_ positions.Place, active bool) {
+	if p := c.queue.stream.position(c.positionName()); p != nil {
+		return p.Place, p.Active == c.Number
+	}
+	return c.Place, true
+}
+
+// tellReading makes a reader's node begin anew at the reader's place.
+func (c *consumer) tellReading(cx *context) *Effect {
+	at, active := c.start()
+	if !active {
+		at = positions.Place{Offset: NoTurn}
 	}
 	e := c.channel.session.emit(cx, EffectReading, c.Channel)
 	if e != nil {
 		e.Name = c.Tag
-		e.Tag = s.number()
-		e.Number = c.Offset
-		e.Request = uint64(c.NotBefore)
+		e.Tag = c.queue.stream.number()
+		e.Number = at.Offset
+		e.Request = uint64(at.NotBefore)
+		if active && c.Position == positions.Chosen {
+			e.Messages = c.Number
+		}
 		e.Count = cmp.Or(c.Limit, unsettledMax)
 		e.Record = c.Arguments
 		e.Incarnation = uint64(cx.header.Stamp)
@@ -164,8 +178,14 @@ func (m *Machine) applyProgress(x *entry.Progress) {
 	if h == nil {
 		return
 	}
-	if c := h.byTag[x.Tag]; c != nil && c.Reads && x.Offset > c.Offset {
-		c.place = place{Offset: min(x.Offset, c.queue.stream.Next)}
+	switch c := h.byTag[x.Tag]; {
+	case c == nil || !c.Reads:
+	case c.Position != positions.None:
+		if p := c.queue.stream.heldBy(c, 0); p != nil {
+			c.queue.stream.advance(&m.context, p, x.Offset)
+		}
+	case x.Offset > c.Offset:
+		c.Place = positions.Place{Offset: min(x.Offset, c.queue.stream.Next)}
 		m.touch(c)
 	}
 }

@@ -26,14 +26,14 @@ func TestAStreamsMessagesHaveOneHistoryWithAndWithoutAJump(t *testing.T) {
 		jumping.Next += 1 + gapWide
 		continuing.Next++
 		continuing.continueStream(&m.context)
-		a := Lineage{next: jumping.Next}
-		a.present.Number = uint64(number + 1)
-		a.present.Cluster = cluster
-		a.previous.Cluster = "before-" + cluster
+		a := Lineage{Next: jumping.Next}
+		a.Present.Number = uint64(number + 1)
+		a.Present.Cluster = cluster
+		a.Previous.Cluster = "before-" + cluster
 		b := a
-		b.next = continuing.Next
-		b.continued = continuing.Continued
-		for _, pair := range append(offsets, [2]uint64{a.next, b.next}) {
+		b.Next = continuing.Next
+		b.Continued = continuing.Continued
+		for _, pair := range append(offsets, [2]uint64{a.Next, b.Next}) {
 			want, got := a.Origin(pair[0]), b.Origin(pair[1])
 			if strings.Split(want, " ")[1] != strings.Split(got, " ")[1] {
 				t.Errorf("%q, but after jumps %q", got, want)

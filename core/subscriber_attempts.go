@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/effect"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -31,17 +32,10 @@ func (x *attemptsRow) code(c *codec.Coder) {
 	if !c.Tail(len(x.Begun)+len(x.Unsent) > 0 || x.Epoch != 0 || x.UnsentFrom != 0) {
 		return
 	}
-	codec.Each(c, &x.Begun, func(a *entry.Attempt) { codeAttempt(c, a) })
+	codec.Each(c, &x.Begun, func(a *entry.Attempt) { effect.CodeAttempt(c, a) })
 	c.U64(&x.Epoch)
 	c.U64s(&x.Unsent)
 	c.U64(&x.UnsentFrom)
-}
-
-func codeAttempt(c *codec.Coder, x *entry.Attempt) {
-	c.U64(&x.Tag)
-	c.U8(&x.QoS)
-	c.Bool(&x.Retain)
-	codec.Each(c, &x.Identifiers, c.U32)
 }
 
 func searchAttempt(list []entry.Attempt, tag uint64) (at int, ok bool) {

@@ -51,7 +51,7 @@ func (k *handshakes) search(id uint16) (found entry.Receipt, offset int) {
 
 // changeHandshakes returns a session's handshakes, marked as changed.
 func (s *session) changeHandshakes(cx *context) *handshakes {
-	k := allocated(&s.subscriber.handshakes)
+	k := codec.Allocated(&s.subscriber.handshakes)
 	k.Session = s.ID
 	cx.steps += (len(k.Receipts)/8 + len(k.Incomplete)) / pointersMoved
 	cx.touch(k)

@@ -61,7 +61,7 @@ func (x *storedMessageRow) code(c *codec.Coder) {
 	isWill := x.Will != nil
 	c.Bool(&isWill)
 	if isWill {
-		allocated(&x.Will).code(c)
+		codec.Allocated(&x.Will).code(c)
 	}
 	if c.Tail(x.Principal != "" || len(x.Rivals) > 0) {
 		c.Text(&x.Principal)

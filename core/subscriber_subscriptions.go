@@ -7,6 +7,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/effect"
 	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/topic"
 )
@@ -35,19 +36,10 @@ func (x *subscription) key(dst []byte) []byte {
 
 func (x *subscriptionRow) code(c *codec.Coder) {
 	c.U64(&x.Session)
-	codeSubscription(c, &x.Subscription)
+	effect.CodeSubscription(c, &x.Subscription)
 	c.U32(&x.Into)
 	c.Text(&x.Next)
 	c.U64(&x.Newest)
-}
-
-func codeSubscription(c *codec.Coder, x *entry.Subscription) {
-	c.Text(&x.Name)
-	c.Text(&x.Exchange)
-	c.Text(&x.Queue)
-	c.Text(&x.Key)
-	c.Bools(&x.Shared, &x.BestEffort, &x.NoLocal)
-	c.U64(&x.Options)
 }
 
 func subscriptionBytes(x *entry.Subscription) int {

@@ -136,7 +136,7 @@ func (d *queueDelays) code(c *codec.Coder) {
 	c.I64(&d.Excused)
 	c.I64(&d.ExcusedLag)
 	if c.Tail(d.slack() != queueSlack{}) {
-		allocated(&d.Slack).code(c)
+		codec.Allocated(&d.Slack).code(c)
 	}
 }
 

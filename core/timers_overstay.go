@@ -1,6 +1,9 @@
 package core
 
-import "github.com/understudy-mq/understudy/core/internal/ready"
+import (
+	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/ready"
+)
 
 // In an alarm, an unused queue stays beyond its expiry, because its client may be blocked. But abandoned queues
 // may also be the cause of the alarm, which would then never end. So the room that they take has a bound.
@@ -35,7 +38,7 @@ func (q *queue) noteOverstay(cx *context) {
 func (q *queue) setOverstay(cx *context, bytes uint64) {
 	if before := q.slack().Overstay; bytes != before {
 		q.vhost.overstays.replace(before, bytes)
-		allocated(&q.Slack).Overstay = bytes
+		codec.Allocated(&q.Slack).Overstay = bytes
 		cx.touch(q)
 	}
 }

@@ -94,7 +94,7 @@ func (s *session) awaitConsumers(cx *context) {
 		cx.steps += len(h.consumers) * stepsVisit
 		for _, c := range h.consumers {
 			if q := c.queue; q.Owner == 0 && (q.trims || q.rejects()) {
-				allocated(&q.Slack).AwaitsUntil = s.vhost.serviceTime() + returnMillis
+				codec.Allocated(&q.Slack).AwaitsUntil = s.vhost.serviceTime() + returnMillis
 				cx.touch(q)
 			}
 		}
@@ -170,7 +170,7 @@ func (m *Machine) makeRoom(v *vhost, routes []uint32, number, body uint64, late 
 // addSlack makes room for a late message that is about to enter a queue.
 func (q *queue) addSlack(cx *context, number, body uint64) {
 	if q.set.DeadLetters {
-		s := allocated(&q.Slack)
+		s := codec.Allocated(&q.Slack)
 		s.LastLate = max(s.LastLate, number)
 	}
 	if q.trims || q.rejects() {
@@ -180,7 +180,7 @@ func (q *queue) addSlack(cx *context, number, body uint64) {
 }
 
 func (q *queue) setSlack(cx *context, messages, bytes, length uint64) {
-	s := allocated(&q.Slack)
+	s := codec.Allocated(&q.Slack)
 	s.Messages = messages
 	s.Bytes = bytes
 	s.Shortest = length

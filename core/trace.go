@@ -17,64 +17,10 @@ import (
 // The row is found by the message's number, not by a flag in its references. Tracing therefore
 // changes no behaviour, and the row can be dropped before the message.
 
-// Step is one event in the life of a traced message, for one node to report.
-type Step struct {
-	Kind    StepKind
-	Node    uint64 // the reporting node: the client's, or the leader
-	Trace   string // entry.Publish.Trace
-	Vhost   string
-	Queue   string // "" if no queue is involved, or it was deleted
-	QueueID uint32
-	Number  uint64 // the message's number
-	Origin  uint64 // identifies the publish or dead-lettering that created the message
-	Attempt uint32 // number of the queue's latest delivery of the message, 0 for none
-	Tag     uint64 // of the delivery that was settled
-	Queues  uint32 // for StepPublished and StepDeadLettered: the number of destination queues
-	Letter  uint64 // of StepDeadLettered: Origin of the new message
-	Trouble Trouble
-	// Multiple says that the delivery was settled by a command that covered all deliveries up to a
-	// tag.
-	Multiple bool
-	// Generation is how often the cluster was promoted.
-	Generation uint64
-	Stamp      int64 // the entry's timestamp, Unix ms
-	Applied    int64 // Unix ns; the receiver of the effects sets it before sharing the step
-}
-
-// StepKind is the kind of event in a traced message's life.
-type StepKind uint8
-
-// The kinds of event in a traced message's life.
-const (
-	StepPublished StepKind = iota
-	StepDelivered
-	StepAccepted
-	StepRejected
-	StepReturned // requeued
-	StepExpired
-	StepDropped
-	StepDeadLettered
-	StepReplicated // a standby has applied the publish; Node is 0, meaning the standby's leader
-)
-
-// Trouble is the cause of a failure in a traced message's life, as OpenTelemetry's error.type. It
-// is "" on success.
-type Trouble string
-
-// The causes of failure.
-const (
-	TroubleNoRoute       Trouble = "no-route" // a mandatory message was unroutable
-	TroubleQueueFull     Trouble = "queue-full"
-	TroubleDeliveryLimit Trouble = "delivery-limit"
-	TroubleLate          Trouble = "consumer-timeout"
-	TroubleConnection    Trouble = "connection-lost"
-	TroubleNode          Trouble = "node-down"
-)
-
 // causes maps the way a channel or session ends to the traced cause of its requeues.
-var causes = [...]Trouble{
-	closed: "", late: TroubleLate, lost: TroubleConnection, crashed: TroubleNode, relocated: TroubleConnection, drained: TroubleConnection,
-	hindered: TroubleLate, revoked: TroubleConnection,
+var causes = [...]Fault{
+	closed: "", late: FaultLate, lost: FaultConnection, crashed: FaultNode, relocated: FaultConnection, drained: FaultConnection,
+	hindered: FaultLate, revoked: FaultConnection,
 }
 
 // stepsMax limits the trace steps in one Effects, because one command may settle a hundred thousand
@@ -287,8 +233,8 @@ func (t *traced) step(kind StepKind, queue uint32) Step {
 }
 
 // published reports the outcome of a traced publish.
-func (m *Machine) published(h *channel, p *publication, number uint64, cause Trouble) {
-	m.tellPublished(h, p.traced, p.cmd.Record, Step{Number: number, Queues: uint32(len(p.routes)), Trouble: cause})
+func (m *Machine) published(h *channel, p *publication, number uint64, cause Fault) {
+	m.tellPublished(h, p.traced, p.cmd.Record, Step{Number: number, Queues: uint32(len(p.routes)), Fault: cause})
 }
 
 // tellPublished completes and reports the step of a publish. Its span shows the record's names.
@@ -368,18 +314,18 @@ func (m *Machine) tellSettled(kind StepKind, h *channel, tag uint64, r *ready.Re
 	x, node := t.step(kind, queue), h.session.Node
 	x.Tag = tag
 	x.Multiple = m.multiple
-	x.Trouble = m.cause
-	if node == 0 || m.cause == TroubleNode {
+	x.Fault = m.cause
+	if node == 0 || m.cause == FaultNode {
 		node = m.header.Leader
 	}
 	m.tell(node, x)
 }
 
 // ends reports that a traced message has expired or was dropped from a queue.
-func (v *vhost) ends(cx *context, kind StepKind, r *ready.Ref, queue uint32, cause Trouble) {
+func (v *vhost) ends(cx *context, kind StepKind, r *ready.Ref, queue uint32, cause Fault) {
 	if t := v.tracedBy(r.Number); t != nil && !v.hidden() {
 		x := t.step(kind, queue)
-		x.Trouble = cause
+		x.Fault = cause
 		cx.tell(cx.header.Leader, x)
 	}
 }
@@ -443,8 +389,8 @@ func (x *pendingTrace) atCommit(v *vhost, held bool) *tracing {
 }
 
 // committed reports the outcome of a transaction's publish, unless t is nil.
-func (m *Machine) committed(h *channel, p *pending, t *tracing, number uint64, queues int, cause Trouble) {
+func (m *Machine) committed(h *channel, p *pending, t *tracing, number uint64, queues int, cause Fault) {
 	if t != nil {
-		m.tellPublished(h, t, p.Trace.Head, Step{Number: number, Queues: uint32(queues), Trouble: cause})
+		m.tellPublished(h, t, p.Trace.Head, Step{Number: number, Queues: uint32(queues), Fault: cause})
 	}
 }

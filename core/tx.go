@@ -391,10 +391,10 @@ func (m *Machine) commitPublish(h *channel, p *pending, room *int) {
 	r := ready.Ref{Number: v.Messages, Loc: uint64(p.Loc), Size: p.Size}
 	x := messageMeta{rank: rank{p.Priority, p.Lowest}, ttl: p.TTL, due: p.Due, body: p.Body, key: key, keys: v.keysOfPending(p)}
 	with := sideData{parts: p.Parts, annotations: p.Annotations.inQueues(p.Wait), tracing: traced}
-	queues, cause := len(to.routes), Trouble("")
+	queues, cause := len(to.routes), Fault("")
 	switch {
 	case refused:
-		queues, cause = 0, TroubleQueueFull
+		queues, cause = 0, FaultQueueFull
 		h.session.noteFullQueue(&m.context)
 		m.turnAway(v, to.routes, r, &x, with)
 	case len(to.routes) > 0:
@@ -411,7 +411,7 @@ func (m *Machine) commitPublish(h *channel, p *pending, room *int) {
 		if !p.Mandatory {
 			h.session.counters().Dropped++
 		} else {
-			cause = TroubleNoRoute
+			cause = FaultNoRoute
 			h.giveReturn(&m.context, m.contentOf(v, &r), p.Parts)
 		}
 		m.live.RemoveParts(p.Parts)

@@ -51,6 +51,8 @@ func (s *Session) checkAccess(cmd entry.Addressed) string {
 		return a.May(auth.Read, auth.Queue, x.Name)
 	case *entry.StreamTruncate: // like the stream's deletion, it takes the messages from all readers
 		return a.May(auth.Configure, auth.Queue, x.Name)
+	case *entry.PositionSet: // any reader can move a position too
+		return a.May(auth.Read, auth.Queue, x.Stream)
 	case *entry.QueuePause:
 		return a.May(auth.Configure, auth.Queue, x.Name)
 	case *entry.Move:

@@ -489,12 +489,6 @@ func (s *Session) Progress(channel uint16, consumer string, offset uint64) {
 	_ = s.submitRelaxed(entry.Append(nil, &entry.Progress{Ref: s.ref(channel), Tag: consumer, Offset: offset}), 1, true)
 }
 
-// Read returns a reader of the stream that a core.EffectReading names.
-func (s *Session) Read(e *Event) Reader {
-	r := e.Reading()
-	return tapped{filter(s.group.o.Read(s.group.id, r.Stream, r.Offset, r.NotBefore), r.Arguments), s, r.Channel, r.Queue}
-}
-
 // Grant returns the session's effective settings and state. An anonymous session's is zero.
 func (s *Session) Grant() Grant { return s.grant }
 

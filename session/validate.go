@@ -211,6 +211,8 @@ func objectsOf(cmd entry.Addressed) [2]object {
 		return [2]object{{auth.Queue, x.Name}}
 	case *entry.QueuePause:
 		return [2]object{{auth.Queue, x.Name}}
+	case *entry.PositionSet:
+		return [2]object{{auth.Queue, x.Stream}}
 	case *entry.Browse:
 		return [2]object{{auth.Queue, x.Queue}}
 	case *entry.Get:

@@ -15,6 +15,7 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/sasl"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/crowd"
 	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/session"
@@ -132,6 +133,7 @@ func (s *toySession) Detach() { s.detach++ }
 
 func (s *toySession) Group() uint64                   { return 0 }
 func (s *toySession) Expect([]session.Event)          {}
+func (s *toySession) Note(*entry.ReaderNote)          {}
 func (s *toySession) Progress(uint16, string, uint64) {}
 
 func (s *toySession) Written(_ uint16, tag uint64) error {

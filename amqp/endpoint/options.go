@@ -37,6 +37,8 @@ type Session interface {
 	Written(channel uint16, tag uint64) error
 	// Progress reports that a stream's consumer has settled all messages before offset.
 	Progress(channel uint16, consumer string, offset uint64)
+	// Note reports the rest of its news.
+	Note(*entry.ReaderNote)
 	Content(*session.Event) (record []byte, parts [][]byte, err error)
 	// Read returns a reader for the stream consumer that the event, a core.EffectReading, starts.
 	Read(*session.Event) session.Reader

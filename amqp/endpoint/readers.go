@@ -58,11 +58,13 @@ type Readers struct {
 	delivered atomic.Uint64 // messages, since the start
 
 	settlingAt uint64 // see SettlingAt; 0 for other sessions than exact ones
+	settlingIn any    // see SettlingIn
 
 	mu       sync.Mutex // guards the following fields, and the readers' credit and progress
 	channels map[uint16]*streamChannel
 	restored uint64          // the consumers and deliveries that Restore has added
 	moved    []*reader       // the readers that may have progress to report
+	holding  []*reader       // the stopped readers that still have the turn at their positions
 	counters *streamCounters // the part of counts for the connection's protocol; set with channels
 }
 
@@ -79,9 +81,8 @@ type Taker interface {
 	Room() int
 	// Dry is called when the client has credit, but no message can be delivered.
 	Dry()
-	// Progress tells the state machine that all messages before offset are settled. Either goroutine
-	// may call it.
-	Progress(offset uint64)
+	// Owner returns the session that has the consumer, and its channel there. Either goroutine may call it.
+	Owner() (Session, uint16)
 }
 
 type reader struct {
@@ -99,6 +100,8 @@ type reader struct {
 	queued bool // the reader is in Readers.turns, whose lock guards this field
 	moved  bool // the reader is in Readers.moved
 	ended  bool
+	stage  readerStage
+	news   entry.ReaderNote // since the last report
 
 	batches list.List // the reader's *batch values, oldest first
 	credit  int
@@ -109,6 +112,8 @@ type reader struct {
 	// message; otherwise it is noneReturned. Libraries requeue their prefetched messages when they stop, and
 	// the reader's position must not pass those.
 	returned uint64
+	// uncommitted has the lowest offset that the client has settled in each open transaction.
+	uncommitted map[any]uint64
 }
 
 const noneReturned = math.MaxUint64
@@ -162,7 +167,11 @@ func (r *Readers) Change(e *session.Event, s Session, sent uint64, to Taker) {
 		return
 	}
 	c := e.Reading()
-	r.End(c.Channel, c.Consumer)
+	if old := r.named[readerKey{c.Channel, c.Consumer}]; old != nil && c.Ended {
+		r.remove(old, stopped)
+	} else if old != nil { // its reports would now concern another turn
+		r.remove(old, silent)
+	}
 	if c.Ended {
 		return
 	}
@@ -177,7 +186,7 @@ func (r *Readers) Change(e *session.Event, s Session, sent uint64, to Taker) {
 		told:     c.Offset,
 		returned: noneReturned,
 	}
-	x.stream = c.Queue
+	x.begin(&c)
 	if r.lineage != nil {
 		if l, known := r.lineage(c.Stream); known {
 			x.lineage = &l
@@ -207,7 +216,7 @@ func (r *Readers) prepare(protocol entry.Protocol) {
 // End ends the stream consumer of that name, if there is one.
 func (r *Readers) End(channel uint16, name string) {
 	if x := r.named[readerKey{channel, name}]; x != nil {
-		r.remove(x)
+		r.remove(x, silent)
 	}
 }
 
@@ -215,12 +224,13 @@ func (r *Readers) End(channel uint16, name string) {
 // from any goroutine.
 func (r *Readers) Wake() { r.wake() }
 
-func (r *Readers) remove(x *reader) {
+func (r *Readers) remove(x *reader, stage readerStage) {
 	_ = x.from.Close()
-	delete(r.named, readerKey{x.channel, x.name})
 	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.named, readerKey{x.channel, x.name})
 	x.ended = true
-	r.mu.Unlock()
+	r.stop(x, stage)
 }
 
 // Sent records a delivery from a queue. An acknowledgement with multiple covers all earlier
@@ -240,61 +250,12 @@ func (r *Readers) Forget(channel uint16) {
 	defer r.mu.Unlock()
 	if c := r.channels[channel]; c != nil {
 		for i := range c.lent {
-			r.release(c, i)
+			if x := r.release(c, i); x != nil { // its position must not pass these deliveries
+				x.stage = silent
+			}
 		}
 		*c = streamChannel{tag: c.tag}
 	}
-}
-
-// Report sends the stream consumers' progress to the state machine if now is set. It returns
-// whether unreported progress remains.
-func (r *Readers) Report(now bool, s Session) (some bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for len(r.moved) > 0 {
-		x := r.moved[0]
-		at := min(r.settledUpTo(x), x.returned)
-		news := at > x.told && !x.ended
-		if news && !now {
-			return true
-		}
-		x.moved = false
-		r.moved[0] = nil
-		r.moved = r.moved[1:]
-		if !news {
-			continue
-		}
-		if x.told = at; x.to != nil {
-			x.to.Progress(at)
-		} else {
-			s.Progress(x.channel, x.name, at)
-		}
-	}
-	return false
-}
-
-// noteMoved marks a stream consumer as possibly having progress to report to the state machine.
-// r.mu is held.
-func (r *Readers) noteMoved(x *reader) {
-	if !x.moved {
-		x.moved = true
-		r.moved = append(r.moved, x)
-	}
-}
-
-// settledUpTo returns the offset of the reader's first message that is not settled, or of the one
-// that comes next. r.mu is held.
-func (r *Readers) settledUpTo(x *reader) uint64 {
-	if x.batches.Len() == 0 {
-		return x.next
-	}
-	b := x.batches.Front().Value.(*batch)
-	c := r.channels[x.channel]
-	at := c.find(b.first)
-	for c.lent[at].to != b {
-		at++
-	}
-	return c.lent[at].offset
 }
 
 // turnMessages is the most messages that one stream consumer gets before the next one is served.
@@ -323,7 +284,7 @@ func (r *Readers) Next() (events []session.Event, more bool, failed *session.Eve
 			continue
 		}
 		if err != nil {
-			r.remove(x)
+			r.remove(x, stopped)
 			return nil, true, &session.Event{
 				Kind:    core.EffectConsumerCancelled,
 				Channel: x.channel,
@@ -332,6 +293,7 @@ func (r *Readers) Next() (events []session.Event, more bool, failed *session.Eve
 			}, err
 		}
 		if len(list) == 0 {
+			r.pass(x, session.Passed(x.from))
 			x.waits.Store(true)
 			if x.from.Await(func() {
 				x.waits.Store(false)
@@ -345,7 +307,9 @@ func (r *Readers) Next() (events []session.Event, more bool, failed *session.Eve
 			more = true
 			continue
 		}
-		r.lend(x, list)
+		if !r.lend(x, list) {
+			continue
+		}
 		last := r.channelOf(x).tag
 		r.events = slices.Grow(r.events[:0], len(list))
 		for i := range list {
@@ -383,8 +347,11 @@ func (r *Readers) due(x *reader) int {
 		}
 	}
 	r.mu.Lock()
-	limit := min(max(x.credit, 0), room) // a restored consumer has no credit until it is reopened
+	limit, stage := min(max(x.credit, 0), room), x.stage // a restored consumer has no credit until it is reopened
 	r.mu.Unlock()
+	if stage != delivering {
+		return 0
+	}
 	if limit == 0 && x.to != nil { // the client has room, and has set no prefetch
 		r.reportLimit(x)
 	}
@@ -417,18 +384,23 @@ func (r *Readers) channelOf(x *reader) *streamChannel {
 }
 
 // lend assigns tags to messages that are about to be sent, and deducts them from the reader's
-// credit.
-func (r *Readers) lend(x *reader, list []message.Numbered) {
+// credit. It reports false if the reader was stopped meanwhile.
+func (r *Readers) lend(x *reader, list []message.Numbered) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if x.stage != delivering {
+		return false
+	}
 	c := r.channels[x.channel]
 	r.noteMoved(x)
 	r.delivered.Add(uint64(len(list)))
 	if x.next = list[len(list)-1].Offset + 1; x.noAck {
 		c.tag += uint64(len(list))
 		r.counters.deliveredNoAck.Add(uint64(len(list)))
-		return
+		x.news.DeliveredNoAck += uint32(len(list))
+		return true
 	}
+	x.news.Delivered += uint32(len(list))
 	r.counters.delivered.Add(uint64(len(list)))
 	b := &batch{reader: x, first: c.tag + 1, unsettled: len(list)}
 	b.element = x.batches.PushBack(b)
@@ -437,6 +409,7 @@ func (r *Readers) lend(x *reader, list []message.Numbered) {
 		c.lent = append(c.lent, lent{c.tag, list[i].Offset, c.queues, b})
 	}
 	x.credit -= len(list)
+	return true
 }
 
 // Settle settles a stream delivery, or with multiple all that were sent up to tag; tag 0 then means
@@ -444,8 +417,8 @@ func (r *Readers) lend(x *reader, list []message.Numbered) {
 // caller must settle queue deliveries too, or 0. A named session may settle a tag of an earlier
 // connection, which has no effect.
 //
-// A requeued message is not sent again on this connection, but a
-// named session resumes at it, unless the client finishes a later message first.
+// A requeued message is not sent again to this consumer, but its position stays there, unless the client finishes a later
+// message first.
 func (r *Readers) Settle(o entry.Outcome, channel uint16, tag uint64, multiple, named bool) (read bool, queues uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -506,6 +479,8 @@ func (r *Readers) settle(c *streamChannel, at int, o entry.Outcome) {
 	}
 	if x := r.release(c, at); x != nil {
 		x.noteOutcome(c.lent[at].offset, o.Fate())
+		x.noteUncommitted(r.settlingIn, c.lent[at].offset)
+		x.news.Settled++
 		x.credit++
 		if x.credit == 1 {
 			r.turns.add(x)

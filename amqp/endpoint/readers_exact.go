@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/amqp/internal/exact"
-	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -34,8 +33,9 @@ type savedReader struct {
 	next uint64
 }
 
-// savedRun is unsettled deliveries with consecutive tags. reader counts from 1, and is 0 after a cancel.
-type savedRun struct{ first, count, queues, reader uint64 }
+// savedRun is unsettled deliveries with consecutive tags. reader counts from 1, and is 0 after a cancel. offset is that of
+// the first, or 0 if it is unknown.
+type savedRun struct{ first, count, queues, reader, offset uint64 }
 
 func (x *savedStreams) code(c *exact.Coder) {
 	c.Numbers(&x.tag)
@@ -44,6 +44,11 @@ func (x *savedStreams) code(c *exact.Coder) {
 		c.Numbers(&r.next)
 	})
 	exact.List(c, &x.runs, func(r *savedRun) { c.Numbers(&r.first, &r.count, &r.queues, &r.reader) })
+	c.Tail(func() {
+		for i := range x.runs {
+			c.Numbers(&x.runs[i].offset)
+		}
+	})
 }
 
 // SettlingAt gives the offset in an exact session's input of the next settlement. It belongs to the reading
@@ -81,7 +86,7 @@ func (r *Readers) Save(dst []byte, channel uint16, unsent uint64) []byte {
 	for _, x := range c.open() {
 		number := numbers[x.to.reader]
 		if x.tag < unsent {
-			saved.add(savedRun{x.tag, 1, x.queues, number})
+			saved.add(savedRun{x.tag, 1, x.queues, number, x.offset})
 		} else if number > 0 {
 			saved.readers[number-1].next = min(saved.readers[number-1].next, x.offset)
 		}
@@ -137,7 +142,7 @@ func (r *Readers) Restore(channel uint16, queues uint64, state []byte, valid fun
 		if !valid(x.name, x.next) {
 			return false
 		}
-		restored := &reader{from: unopened{}, channel: channel, name: x.name, next: x.next, told: x.next, returned: noneReturned}
+		restored := &reader{from: session.Idle{}, channel: channel, name: x.name, next: x.next, told: x.next, returned: noneReturned}
 		readers = append(readers, restored)
 		r.named[readerKey{channel, x.name}] = restored
 	}
@@ -159,7 +164,7 @@ func (c *streamChannel) restore(run savedRun, x *reader) {
 	b.element = x.batches.PushBack(b)
 	x.credit -= b.unsettled
 	for i := range run.count {
-		c.lent = append(c.lent, lent{tag: run.first + i, queues: run.queues, to: b})
+		c.lent = append(c.lent, lent{run.first + i, run.offset + i, run.queues, b}) // a filter makes the real offsets higher
 	}
 }
 
@@ -170,14 +175,15 @@ func (r *Readers) reopen(e *session.Event, s Session) {
 	if x == nil {
 		return
 	}
-	if _, waits := x.from.(unopened); !waits { // the consumer has begun on this connection
+	if x.stream != "" { // the consumer has begun on this connection
 		return
 	}
 	x.from = s.Read(startingAt(*e, max(c.Offset, x.next)))
-	x.stream = c.Queue
 	x.waits.Store(false)
 	r.mu.Lock()
+	x.begin(&c)
 	x.credit += c.Credit
+	r.noteMoved(x) // the former node may not have reported its last settlements
 	r.mu.Unlock()
 	r.turns.add(x)
 	r.wake()
@@ -188,12 +194,3 @@ func startingAt(e session.Event, offset uint64) *session.Event {
 	e.Number = offset
 	return &e
 }
-
-// unopened is the stream of a restored consumer until the state machine has named it.
-type unopened struct{}
-
-func (unopened) Next(int) ([]message.Numbered, error) { return nil, nil }
-
-func (unopened) Await(func()) bool { return true }
-
-func (unopened) Close() error { return nil }

@@ -170,6 +170,8 @@ type progress struct {
 	told []string
 }
 
+func (*progress) Note(*entry.ReaderNote) {}
+
 func (p *progress) Progress(channel uint16, consumer string, offset uint64) {
 	p.told = append(p.told, fmt.Sprintf("%s on %d at %d", consumer, channel, offset))
 }
@@ -178,9 +180,9 @@ func TestProgressIsReportedUpToTheFirstUnsettledMessage(t *testing.T) {
 	r, p := &Readers{wake: func() {}}, &progress{}
 	reading(r, "a", 5, &toyStream{end: 100})
 	last := sends(t, r, 5)
-	wants := func(want ...string) {
+	wants := func(pending bool, want ...string) {
 		t.Helper()
-		if some := r.Report(false, p); some != (len(want) > 0) || len(p.told) > 0 {
+		if some := r.Report(false, p); some != pending || len(p.told) > 0 {
 			t.Errorf("there is something to tell: %v, and %v was told unasked", some, p.told)
 		}
 		if r.Report(true, p) || !slices.Equal(p.told, want) {
@@ -188,14 +190,14 @@ func TestProgressIsReportedUpToTheFirstUnsettledMessage(t *testing.T) {
 		}
 		p.told = nil
 	}
-	wants()
+	wants(true)                                      // only the counts
 	r.Settle(entry.Accepted, 1, last-3, false, true) // settles the second delivery
-	wants()
+	wants(true)
 	r.Settle(entry.Accepted, 1, last-2, true, true) // settles the first and third deliveries
-	wants("a on 1 at 3")
-	wants()
+	wants(true, "a on 1 at 3")
+	wants(false)
 	r.Settle(entry.Accepted, 1, 0, true, true)
-	wants("a on 1 at 5")
+	wants(true, "a on 1 at 5")
 }
 
 func TestATagOfAnEarlierConnectionIsSettledAndNeverUsedAgain(t *testing.T) {
@@ -258,9 +260,9 @@ func TestIdleReadersCostNothingWhileAnotherReads(t *testing.T) {
 // roomyTaker is a client that grants the same credit whatever it is sent.
 type roomyTaker struct{ room int }
 
-func (x *roomyTaker) Room() int     { return x.room }
-func (*roomyTaker) Dry()            {}
-func (*roomyTaker) Progress(uint64) {}
+func (x *roomyTaker) Room() int              { return x.room }
+func (*roomyTaker) Dry()                     {}
+func (*roomyTaker) Owner() (Session, uint16) { return &progress{}, 1 }
 
 func TestAReaderThatOnlyTheBrokersLimitStopsIsReported(t *testing.T) {
 	var tally limits.Tally

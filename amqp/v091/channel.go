@@ -72,7 +72,7 @@ func (r *receiver) refuseChannel(number uint16, f *fault) {
 // closeChannel closes a channel in the state machine, so that the reply follows those of earlier
 // commands. The client then gets close-ok, or channel.close with the fault if there is one.
 func (r *receiver) closeChannel(number uint16, f *fault) {
-	r.saveStreamPositions()
+	r.readers.CloseChannel(number, r.session)
 	if r.exact == nil {
 		r.shared.closes.expect(number, f)
 	} else if f != nil {
@@ -287,9 +287,14 @@ func (r *receiver) method(ch *channel, m wire.Method) *fault {
 	case *wire.TxCommit:
 		ch.uncommitted = false
 		r.session.Do(&entry.TxCommit{Ref: ref})
+		if r.readers.Any() && r.exact == nil { // a reader's report must not overtake the commit, unless a sidecar would repeat that
+			_ = r.session.Flush() // the flush at the end of the burst returns the error again
+		}
+		r.readers.Discharge(ch, true)
 	case *wire.TxRollback:
 		ch.uncommitted = false
 		r.session.Do(&entry.TxRollback{Ref: ref})
+		r.readers.Discharge(ch, false)
 	default:
 		return r.topology(ch, m)
 	}
@@ -335,14 +340,11 @@ func (r *receiver) settleStreams(o entry.Outcome, channel uint16, tag uint64, mu
 	if r.exact != nil {
 		r.readers.SettlingAt(r.exact.current)
 	}
-	return r.readers.Settle(o, channel, tag, multiple, r.grant.Named || r.exact.hasResumed())
-}
-
-// saveStreamPositions reports the progress of the stream readers, before a command that ends some of them.
-func (r *receiver) saveStreamPositions() {
-	if r.grant.Named && r.readers.Any() {
-		r.readers.Report(true, r.session)
+	if ch := r.channel(channel); ch.transacted {
+		r.readers.SettlingIn(ch)
+		defer r.readers.SettlingIn(nil)
 	}
+	return r.readers.Settle(o, channel, tag, multiple, r.grant.Named || r.exact.hasResumed())
 }
 
 func outcome(requeue bool, requeued, discarded entry.Outcome) entry.Outcome {

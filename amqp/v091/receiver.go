@@ -379,9 +379,7 @@ func (r *receiver) closedByClient(m *wire.ConnectionClose) {
 	r.log.Debug("client closed the connection", "code", m.ReplyCode, "text", m.ReplyText)
 	var reply any = &wire.ConnectionCloseOk{}
 	if r.session != nil {
-		if r.readers.Any() { // a session that outlives the connection resumes its streams from this progress
-			r.readers.Report(true, r.session)
-		}
+		r.readers.CloseAll(r.session)
 		if why, ok := errors.AsType[*session.Error](r.session.Close()); ok {
 			reply = brokerClose{why}
 		}

@@ -103,6 +103,8 @@ func (f *fakeSession) FlushLater() error {
 	f.later++
 	return nil
 }
+func (*fakeSession) Note(*entry.ReaderNote) {}
+
 func (f *fakeSession) Progress(channel uint16, consumer string, offset uint64) {
 	if f.ended == "" { // a session that has ended ignores the call
 		f.say("Progress %d %s %d", channel, consumer, offset)

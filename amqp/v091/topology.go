@@ -190,7 +190,7 @@ func (r *receiver) ofQueue(ch *channel, m wire.Method) *fault {
 		if m.ConsumerTag == ch.replies.tag {
 			ch.replies = replies{}
 		}
-		r.saveStreamPositions()
+		r.readers.Cancel(ch.number, m.ConsumerTag, r.session)
 		r.session.Do(&entry.Cancel{Ref: ref, Tag: m.ConsumerTag, NoWait: m.NoWait})
 	default:
 		return refuse(core.CodeCommandInvalid, m.ID(), "unimplemented method")

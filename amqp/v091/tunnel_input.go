@@ -172,6 +172,9 @@ func (r *receiver) doTunnelled(cmd entry.Addressed) {
 			r.session.Settle(x.Channel, x.Outcome, x.Multiple, x.First, x.Last)
 			return
 		}
+	case *entry.ReaderNote:
+		r.session.Note(x)
+		return
 	case *entry.Progress:
 		r.session.DoLater(cmd)
 		return

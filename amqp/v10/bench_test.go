@@ -25,6 +25,7 @@ func (silentSession) Forbids(*message.Record) string { return "" }
 func (silentSession) Do(entry.Addressed)                                 {}
 func (silentSession) Publish(uint16, bool, bool, *message.Record)        {}
 func (silentSession) Settle(uint16, entry.Outcome, bool, uint64, uint64) {}
+func (silentSession) Note(*entry.ReaderNote)                             {}
 func (silentSession) Progress(uint16, string, uint64)                    {}
 func (silentSession) Written(uint16, uint64) error                       { return nil }
 func (silentSession) Grant() session.Grant                               { return session.Grant{} }

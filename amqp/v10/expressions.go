@@ -90,6 +90,8 @@ func (r *filteringReader) Next(limit int) ([]message.Numbered, error) {
 	return r.list, nil
 }
 
+func (r *filteringReader) Passed() uint64 { return session.Passed(r.Reader) }
+
 // wants evaluates the filter on the sections that the client would receive.
 func (r *filteringReader) wants(record []byte) bool {
 	var rec message.Record

@@ -29,8 +29,11 @@ var (
 	consumerProperties = map[string]string{"rabbitmq:priority": "x-priority", "rabbitmq:consumer-timeout": timeoutArgument}
 )
 
-// timeoutActionProperty is a link property, and the consumer argument that means the same.
-const timeoutActionProperty = "x-consumer-timeout-action"
+// These link properties are also consumer arguments.
+const (
+	timeoutActionProperty = "x-consumer-timeout-action"
+	positionProperty      = "x-stream-consumer-name"
+)
 
 // readAttach validates an attach frame's settle modes, maximum message size and properties, and
 // stores them in the link.
@@ -48,8 +51,8 @@ func (l *inLink) readAttach(x *wire.Attach) *fault {
 	}
 	for _, p := range x.Properties {
 		key, _ := amqp10.Text(p.Key)
-		if action, ok := amqp10.Text(p.Value); ok && key == timeoutActionProperty {
-			l.asks = append(l.asks, message.Field{Key: key, Value: action})
+		if text, ok := amqp10.Text(p.Value); (ok && key == timeoutActionProperty) || key == positionProperty {
+			l.asks = append(l.asks, message.Field{Key: key, Value: text})
 		}
 		if consumerProperties[key] == "" || p.Value == nil {
 			continue

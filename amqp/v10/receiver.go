@@ -252,6 +252,7 @@ func (r *receiver) closed() {
 	case len(r.withheld) > 0:
 		r.refuse(refuse(limitExceeded, "publishers are blocked, so the last settlements and transfers are not stored"))
 	default:
+		r.shared.readers.CloseAll(r.session)
 		for _, s := range r.sessions {
 			for _, l := range s.links {
 				r.settleByDefault(s, l)

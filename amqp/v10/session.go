@@ -168,7 +168,7 @@ func (r *receiver) drop(s *inSession, l *inLink) {
 		r.ended[l.channel]++
 	}
 	if l.reads.Load() {
-		r.shared.readers.Report(true, r.session)
+		r.shared.readers.CloseChannel(l.channel, r.session)
 	}
 	if t := r.session.termini[l.channel]; t != nil {
 		if t.closed = l.closed; !l.closed {
@@ -308,6 +308,10 @@ func (r *receiver) disposition(s *inSession, x *wire.Disposition) *fault {
 		if t != nil && !endpoint.OfStream(d.tag) && d.tag != browsedTag {
 			t.settle(d, how, r.ended[d.channel])
 			return
+		}
+		if t != nil {
+			r.shared.readers.SettlingIn(t.ending)
+			defer r.shared.readers.SettlingIn(nil)
 		}
 		r.settle(d, how)
 	})

@@ -34,14 +34,25 @@ func (s *sender) read(l *outLink, e *session.Event) {
 		l.reads.Store(true)
 	}
 	from := s.get()
-	if s.remote != nil && l.kept != nil {
+	if l.kept != nil {
 		from = l.kept
 	}
-	l.stream.remote, _ = from.(frontend.Remote)
+	if l.stream.remote, _ = from.(frontend.Remote); l.kept != nil && s.remote == nil {
+		from = terminusSession{from}
+	}
 	if l.expressions != nil {
 		from = filteringSession{from, expression.All(l.expressions), s.log}
 	}
 	s.shared.readers.Change(e, from, 0, l.stream)
+}
+
+// terminusSession reads a stream for a resumable link, under the link's channel in its own session.
+type terminusSession struct{ endpoint.Session }
+
+func (s terminusSession) Read(e *session.Event) session.Reader {
+	own := *e
+	own.Channel = terminusChannel
+	return s.Session.Read(&own)
 }
 
 // left returns the credit that is not used.
@@ -66,13 +77,12 @@ func (r *streamCredit) Dry() {
 	}
 }
 
-// Progress implements endpoint.Taker.
-func (r *streamCredit) Progress(offset uint64) {
+// Owner implements endpoint.Taker.
+func (r *streamCredit) Owner() (endpoint.Session, uint16) {
 	if r.l.kept != nil {
-		r.l.kept.Progress(terminusChannel, consumerTag, offset)
-		return
+		return r.l.kept, terminusChannel
 	}
-	r.s.get().Progress(r.l.channel, consumerTag, offset)
+	return r.s.get(), r.l.channel
 }
 
 // sent counts a delivery against the link's credit, once its last frame has been sent.

@@ -250,6 +250,7 @@ func (x *ending) hear(s *sender, e *session.Event) {
 		x.committed = true
 	case e.Kind == core.EffectReply && e.Command == entry.KindChannelClose:
 		s.hangUp(e.Channel)
+		s.shared.readers.Discharge(x, x.committed)
 		if !x.committed && len(x.settles) > 0 {
 			s.call(func(r *receiver) { r.giveBack(x.settles) })
 		}

@@ -262,6 +262,12 @@ func (l *line) delivery(ref entry.Ref) entry.Command {
 			Exclusive: l.flag("exclusive"), NoWait: l.flag("no-wait"), Arguments: l.arguments()}
 	case "progress":
 		return &entry.Progress{Ref: ref, Tag: l.values["tag"], Offset: l.number("offset")}
+	case "note":
+		return &entry.ReaderNote{Ref: ref, Tag: l.values["tag"], Missed: l.number("missed"), Turn: uint32(l.number("turn")),
+			Queue: uint32(l.number("stream")), Offset: l.number("offset"), Last: l.flag("last")}
+	case "position":
+		return &entry.PositionSet{Ref: ref, Stream: l.values["queue"], Name: l.values["name"], Offset: l.number("offset"),
+			Delete: l.flag("delete")}
 	case "cancel":
 		return &entry.Cancel{Ref: ref, Tag: l.values["tag"], NoWait: l.flag("no-wait")}
 	case "get":

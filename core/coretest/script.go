@@ -21,6 +21,7 @@ import (
 //	            begins with the first release's feature level, setup 2 streams with the one that has streams; setup 2 fragmented
 //	            makes / the first of two fragments
 //	state       queues, consumers and sessions
+//	positions   those of the stream q
 //	topology    exchanges (except the predeclared ones) and bindings
 //	registry    vhosts and permissions as the system group knows them
 //	restart     a checkpoint, and a machine loaded from the rows
@@ -41,6 +42,8 @@ func (d *Driver) Script(x *datadriven.TestData) string {
 		return d.setup(x)
 	case "state":
 		return d.state()
+	case "positions":
+		return d.positions()
 	case "topology":
 		return d.topology()
 	case "registry":
@@ -57,6 +60,14 @@ func (d *Driver) Script(x *datadriven.TestData) string {
 		return fmt.Sprintf("%d live\n", d.Live())
 	}
 	return fmt.Sprintf("no directive is called %q", x.Cmd)
+}
+
+func (d *Driver) positions() string {
+	var out strings.Builder
+	for _, p := range d.Machine.Positions("/", "q") {
+		fmt.Fprintf(&out, "%s offset=%d lag=%d missed=%d readers=%d\n", p.Name, p.Offset, p.Lag, p.Missed, p.Readers)
+	}
+	return out.String()
 }
 
 func (d *Driver) wait(x *datadriven.TestData) string {
@@ -220,6 +231,7 @@ var kindNames = map[entry.Kind]string{
 	entry.KindPublish:         "publish",
 	entry.KindFragment:        "fragment",
 	entry.KindMove:            "move",
+	entry.KindPositionSet:     "position",
 	entry.KindQueuePause:      "pause",
 	entry.KindSettle:          "settle",
 	entry.KindRecover:         "recover",
@@ -327,8 +339,8 @@ func stepText(x *core.Step) string {
 	if x.Multiple {
 		text += " multiple"
 	}
-	if x.Trouble != "" {
-		text += fmt.Sprintf(" (%s)", x.Trouble)
+	if x.Fault != "" {
+		text += fmt.Sprintf(" (%s)", x.Fault)
 	}
 	return text + "\n"
 }
@@ -358,7 +370,13 @@ func readingText(r core.Reading) string {
 	if r.Ended {
 		return fmt.Sprintf(" reader %s is over", r.Consumer)
 	}
+	if r.Offset == core.NoTurn {
+		return fmt.Sprintf(" reader %s waits for its turn", r.Consumer)
+	}
 	text := fmt.Sprintf(" reader %s of stream %d begins with %d", r.Consumer, uint32(r.Stream), r.Offset)
+	if r.Turn != 0 {
+		text += fmt.Sprintf(" in turn %d", r.Turn)
+	}
 	if r.NotBefore != 0 {
 		text += fmt.Sprintf(", or what came at %d", r.NotBefore)
 	}

@@ -428,6 +428,8 @@ var makers = [256]func() Command{
 	KindQuorumRules:          func() Command { return new(QuorumRules) },
 	KindQuotas:               func() Command { return new(Quotas) },
 	KindAttachWill:           func() Command { return new(AttachWill) },
+	KindReaderNote:           func() Command { return new(ReaderNote) },
+	KindPositionSet:          func() Command { return new(PositionSet) },
 	KindProgress:             func() Command { return new(Progress) },
 	KindVhostParameter:       func() Command { return new(VhostParameter) },
 	KindNodeAddress:          func() Command { return new(NodeAddress) },

@@ -42,6 +42,7 @@ func known() []Kind {
 		{KindSubscriberOpen, KindSubscriberSent + 1},
 		{KindRetainedRead, KindAttachWill + 1},
 		{KindSyncPoint, KindSyncPoint + 1},
+		{KindReaderNote, KindPositionSet + 1},
 		{KindTally, KindDelayEnd + 1},
 		{KindRestoreReplace, KindStreamTruncate + 1},
 	} {

@@ -519,6 +519,10 @@ const (
 	// Before: entry.Tally is unknown.
 	// After: a vhost counts the messages of an operator's action across its requests.
 	Tallies Gate = 8
+
+	// Before: a stream reader's place belongs to its named session, and ends with that.
+	// After: it is a position of the stream, which a client can also name. Its readers take turns.
+	StreamPositions Gate = 8
 )
 
 // The changes of feature level 8 that concern files of definitions.

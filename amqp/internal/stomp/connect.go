@@ -257,7 +257,7 @@ func (r *receiver) disconnect(f *frame) {
 func (r *receiver) closeSession() *session.Error {
 	r.phase = finished
 	if readers := r.conn.Readers(); readers.Any() {
-		readers.Report(true, r.session)
+		readers.CloseAll(r.session)
 	}
 	why, _ := errors.AsType[*session.Error](r.session.Close())
 	return why

@@ -171,7 +171,7 @@ func consumerArguments(f *frame) []byte {
 		switch h.name {
 		case "x-priority":
 			value = f.number(h.name, math.MinInt32, math.MaxInt32)
-		case "x-consumer-timeout-action":
+		case "x-consumer-timeout-action", "x-stream-consumer-name", "x-stream-automatic-offset-tracking":
 			value = h.value
 		case "x-stream-offset":
 			value = streamOffset(h.value)
@@ -218,7 +218,7 @@ func (r *receiver) unsubscribe(f *frame) *fault {
 	}
 	r.forget(sub)
 	r.replies.expect(applied, outputFunc(func(s *sender) { s.endSubscription(sub) }))
-	r.conn.Readers().Report(true, r.session) // a named session may keep a stream reader's position
+	r.conn.Readers().Cancel(onMain.Channel, tag, r.session)
 	r.session.Do(&entry.Cancel{Ref: onMain, Tag: tag})
 	if sub.prefix == toTopic && durable(f, false) {
 		r.session.Do(&entry.QueueDelete{Ref: onMain, Name: f.text("x-queue-name", durableQueue(sub.key, f.text("id", "")))})

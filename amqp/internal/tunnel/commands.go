@@ -264,6 +264,10 @@ func (c Client) consumerCommand(ref entry.Ref, x *exact.Command) (entry.Addresse
 		return &entry.Browse{Ref: ref, Queue: x.Name, After: x.Arguments, Count: uint32(min(x.Number, core.BrowsePageMax))}, nil
 	case x.Of == exact.KindStatus && x.Reply:
 		return &entry.SessionStatus{Ref: ref}, nil
+	case x.Of == exact.KindProgress && !x.Reply && x.Name != "":
+		note := &entry.ReaderNote{Ref: ref, Tag: frontend.LinkTag}
+		codeCounts(exact.Decoder([]byte(x.Name)), note)
+		return note, nil
 	case x.Of == exact.KindProgress && !x.Reply:
 		return &entry.Progress{Ref: ref, Tag: frontend.LinkTag, Offset: x.Number}, nil
 	}

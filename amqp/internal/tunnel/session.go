@@ -144,11 +144,26 @@ func (s *Session) Settle(channel uint16, outcome entry.Outcome, multiple bool, f
 
 // Progress implements endpoint.Session.
 func (s *Session) Progress(channel uint16, _ string, offset uint64) {
+	s.progress(channel, &exact.Command{Of: exact.KindProgress, Number: offset})
+}
+
+// Note implements endpoint.Session. A link has only counts to add.
+func (s *Session) Note(x *entry.ReaderNote) {
+	var c exact.Coder
+	codeCounts(&c, x)
+	s.progress(x.Channel, &exact.Command{Of: exact.KindProgress, Name: string(c.Buf)})
+}
+
+func codeCounts(c *exact.Coder, x *entry.ReaderNote) {
+	exact.Small(c, &x.Delivered)
+	exact.Small(c, &x.DeliveredNoAck)
+	exact.Small(c, &x.Settled)
+}
+
+func (s *Session) progress(channel uint16, x *exact.Command) {
 	s.app.mu.Lock()
 	defer s.app.mu.Unlock()
-	s.add(func(dst []byte) []byte {
-		return exact.AppendOn(dst, channel, &exact.Command{Of: exact.KindProgress, Number: offset})
-	})
+	s.add(func(dst []byte) []byte { return exact.AppendOn(dst, channel, x) })
 	s.flush()
 }
 

@@ -255,3 +255,11 @@ func Each[T any](c *Coder, list *[]T, code func(*T)) {
 		code(&(*list)[i])
 	}
 }
+
+// Allocated returns *p, which it allocates if that is nil.
+func Allocated[T any](p **T) *T {
+	if *p == nil {
+		*p = new(T)
+	}
+	return *p
+}

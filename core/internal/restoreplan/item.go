@@ -19,6 +19,7 @@ const (
 	ItemRetained                         // a retained message
 	ItemEnd                              // the vhost is complete
 	ItemUserRetained                     // a retained message that counts towards a user's quota
+	ItemPosition                         // a position of a stream; Content is its row
 )
 
 // PlacementsMax limits the queues that get the message of one item.
@@ -68,6 +69,8 @@ func (x *Item) Code(c *codec.Coder) {
 		c.I64(&x.TTL)
 		c.U8(&x.Shuns)
 		c.Bytes(&x.History)
+	case ItemPosition:
+		c.Text(&x.Name)
 	case ItemRetained:
 		c.I64(&x.Stamp)
 	case ItemUserRetained:

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/positions"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
@@ -94,6 +95,7 @@ type Stream struct {
 	Group, Number uint64
 	Ages          bool
 	Segments      []Segment // the last is the open one
+	Positions     []positions.Row
 }
 
 // Segment has the offsets from First to before Next, whose messages take Bytes.

@@ -159,6 +159,11 @@ func (w *itemWriter) writeStream(s *Stream) {
 	if open := s.Segments[len(s.Segments)-1]; next != open.Next {
 		begin(open.Next, 0)
 	}
+	for _, p := range s.Positions {
+		row := codec.Coder{Encoding: true}
+		p.Code(&row)
+		w.write(Item{Kind: ItemPosition, Name: s.Name, Content: row.Buf}, 0)
+	}
 }
 
 func (w *itemWriter) writeStreamed(s *Stream, m message.Numbered, stamp int64) {

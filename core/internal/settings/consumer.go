@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/understudy-mq/understudy/core/internal/positions"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
@@ -63,10 +64,13 @@ func CheckTimeoutAction(value any, _ message.Table) string {
 	return ""
 }
 
-// CheckStreamArgument returns what is wrong with an argument of a stream's consumer, or "".
-func CheckStreamArgument(key string, value any) string {
-	switch key {
-	case "x-stream-offset": // the state machine checks its value against the stream
+// CheckStreamArgument returns what is wrong with an argument of a stream's consumer, or "". named says that streams have positions.
+func CheckStreamArgument(f message.Field, tag string, named bool) string {
+	if named && (f.Key == positions.ArgumentName || f.Key == positions.ArgumentTracking) {
+		return positions.CheckArgument(f.Key, f.Value, tag)
+	}
+	switch value := f.Value; f.Key {
+	case positions.ArgumentOffset: // the state machine checks its value against the stream
 	case "x-stream-filter":
 		values, isList := value.([]any)
 		if !isList {
@@ -83,6 +87,9 @@ func CheckStreamArgument(key string, value any) string {
 			return "it must be a boolean"
 		}
 	default:
+		if named {
+			return "the supported arguments are x-stream-offset, x-stream-consumer-name, x-stream-filter and x-stream-match-unfiltered"
+		}
 		return "the supported arguments are x-stream-offset, x-stream-filter and x-stream-match-unfiltered"
 	}
 	return ""

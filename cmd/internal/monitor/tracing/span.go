@@ -59,9 +59,9 @@ func (x *finished) write(m *wire, o *origin, parent trace.SpanID) {
 			m.flags(linkFlags, flagSampled|flagKnown|flagRemote)
 		})
 	}
-	if x.Trouble != "" {
+	if x.Fault != "" {
 		m.within(spanStatus, func() {
-			m.text(statusMessage, string(x.Trouble))
+			m.text(statusMessage, string(x.Fault))
 			m.number(statusCode, statusError)
 		})
 	}
@@ -168,8 +168,8 @@ func (x *finished) describe(a attributes, o *origin) {
 	if x.Multiple {
 		a.truth(keyMultiple)
 	}
-	if x.Trouble != "" {
-		a.text(keyErrorType, string(x.Trouble))
+	if x.Fault != "" {
+		a.text(keyErrorType, string(x.Fault))
 	}
 }
 

@@ -302,7 +302,9 @@ func TestAWorkerEmptiesAVhostThatIsFull(t *testing.T) {
 }
 
 func TestAVhostsRatesHoldAcrossItsNodes(t *testing.T) {
-	protocols := map[string]string{oneChannel: oneChannel, byAMQP10: byAMQP10, bySTOMP: bySTOMP, byMQTT: byMQTT, behindSidecar: behindSidecar}
+	protocols := map[string]string{
+		oneChannel: oneChannel, byAMQP10: byAMQP10, bySTOMP: bySTOMP, byMQTT: byMQTT, behindSidecar: behindSidecar,
+	}
 	runCases(t, protocols, func(w *World, protocol string) {
 		const rate, seconds = 200, 20
 		s := startSiteOfGroups(w, 3, 1)

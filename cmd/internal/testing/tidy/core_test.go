@@ -112,7 +112,7 @@ func effectSelectors(info *types.Info, in ast.Node, names ...string) (uses []*as
 			if pointer, ok := of.(*types.Pointer); ok {
 				of = pointer.Elem()
 			}
-			if of != nil && types.Unalias(of).String() == modulePath+"/core.Effect" {
+			if of != nil && types.Unalias(of).String() == modulePath+"/core/internal/effect.Effect" {
 				uses = append(uses, x)
 			}
 		}

@@ -1,7 +1,7 @@
-package core
+package effect
 
 // Effect is one flat type, so three kinds reuse its fields with meanings of their own. Code outside
-// this package reads those kinds through the views below.
+// core reads those kinds through the views below.
 
 // Attached has the fields of an EffectAttached under descriptive names.
 type Attached struct {
@@ -48,11 +48,12 @@ type Reading struct {
 	Arguments []byte // the consumer's, an encoded table
 	Stamp     int64  // Unix ms at which the consumer started
 	Queue     string // the stream's name
+	Turn      uint32 // for entry.ReaderNote; 0 unless the consumer has the turn at a position that it has named
 }
 
 // Reading returns the fields of an EffectReading under descriptive names.
 func (e *Effect) Reading() Reading {
 	return Reading{Channel: e.Channel, Consumer: e.Name, Ended: e.Count == 0, Stream: e.Tag,
 		Offset: e.Number, NotBefore: int64(e.Request), Credit: int(e.Count), NoAck: e.NoAck,
-		Arguments: e.Record, Stamp: int64(e.Incarnation), Queue: e.Text}
+		Arguments: e.Record, Stamp: int64(e.Incarnation), Queue: e.Text, Turn: e.Messages}
 }

@@ -1,0 +1,211 @@
+package core
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/positions"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
+)
+
+// A position belongs to its stream, and outlives its readers. They take turns: see stream_turns.go.
+
+const tablePosition codec.Table = 60
+
+type position struct {
+	meta
+	positions.Row
+}
+
+func (p *position) key(dst []byte) []byte {
+	return append(codec.Key(dst, tablePosition, uint64(p.Vhost), uint64(p.Queue)), p.Name...)
+}
+
+func (p *position) code(c *codec.Coder) { p.Code(c) }
+
+func (m *Machine) loadPosition(c *codec.Coder) {
+	p := &position{meta: meta{stored: true}}
+	p.code(c)
+	if s := m.streamOf(c, p.Vhost, p.Queue); s != nil {
+		s.addPosition(p)
+	}
+}
+
+func (s *streamState) searchPosition(name string) (at int, found bool) {
+	return slices.BinarySearchFunc(s.positions, name, func(p *position, name string) int { return strings.Compare(p.Name, name) })
+}
+
+// position returns the position with a name, or nil.
+func (s *streamState) position(name string) *position {
+	if at, found := s.searchPosition(name); found {
+		return s.positions[at]
+	}
+	return nil
+}
+
+func (s *streamState) addPosition(p *position) {
+	at, _ := s.searchPosition(p.Name)
+	s.positions = slices.Insert(s.positions, at, p)
+	if p.Until != 0 {
+		s.lingering = append(s.lingering, p)
+	}
+}
+
+// setPosition moves a position, which may be new.
+func (s *streamState) setPosition(cx *context, name string, to positions.Place) *position {
+	p := s.position(name)
+	if p == nil {
+		p = &position{Row: positions.Row{Vhost: s.Vhost, Queue: s.Queue, Name: name}}
+		cx.steps += stepsObject + len(s.positions)/pointersMoved
+		s.addPosition(p)
+	}
+	p.Place, p.Moved = to, cx.header.Stamp
+	cx.touch(p)
+	return p
+}
+
+// restorePosition adds a position of a backup, without its reader.
+func (s *streamState) restorePosition(cx *context, row positions.Row) {
+	row.Vhost, row.Queue, row.Offset = s.Vhost, s.Queue, min(row.Offset, s.Next)
+	row.Active, row.Until, row.EndedBy = 0, 0, 0
+	s.setPosition(cx, row.Name, row.Place).Row = row
+}
+
+func (s *streamState) deletePosition(cx *context, p *position) {
+	at, _ := s.searchPosition(p.Name)
+	cx.steps += len(s.positions) / pointersMoved
+	s.positions = slices.Delete(s.positions, at, at+1)
+	p.gone = true
+	cx.touch(p)
+}
+
+// choosePosition returns the position of a new reader.
+func (s *streamState) choosePosition(cx *context, h *channel, arguments []byte, tag string) (positions.Choice, positions.Reader) {
+	if !cx.has(feature.StreamPositions) {
+		return positions.Choice{}, positions.Reader{}
+	}
+	of, t := h.session, message.TableOf(arguments)
+	name := positions.NameOf(t, tag)
+	if name == "" && !of.parks() {
+		return positions.Choice{}, positions.Reader{}
+	}
+	if name != "" {
+		choice := positions.Choice{Slot: positions.Chosen}
+		if p := s.position(name); p != nil {
+			choice.From = &p.Row
+		}
+		return choice, positions.Reader{}
+	}
+	if h.Granted > 0 { // a link of AMQP 1.0
+		tag = ""
+	}
+	var own []*positions.Row
+	prefix, r := positions.Prefix(of.Key), positions.ReaderOf(of.principal(), t, tag)
+	for at, _ := s.searchPosition(prefix); at < len(s.positions) && strings.HasPrefix(s.positions[at].Name, prefix); at++ {
+		own = append(own, &s.positions[at].Row)
+	}
+	cx.steps += len(own) * stepsVisit
+	return positions.Choose(prefix, own, r, of.connectionID()), r
+}
+
+// connectionID identifies a named session's connection as its application sees it. It is not 0.
+func (s *session) connectionID() uint64 {
+	if s.exact() {
+		return s.transcript.Number<<1 | 1
+	}
+	return (s.ID<<32 ^ s.Epoch) << 1
+}
+
+// refuseName refuses a position that the stream has no room for.
+func (s *streamState) refuseName(name string) (Code, string) {
+	if name == "" || len(s.positions) < positions.Max || s.position(name) != nil {
+		return CodeOK, ""
+	}
+	return CodePreconditionFailed, fmt.Sprintf("%s has its limit of %d positions: delete unused ones with `understudy positions delete`",
+		s.queue.vhost.named("stream", s.queue.Name), positions.Max)
+}
+
+// refuseSet returns why an operator cannot move or delete a position. A reader's next report would undo that.
+func (s *streamState) refuseSet(x *entry.PositionSet) (Code, string) {
+	p, readers := s.position(x.Name), s.named[x.Name]
+	at := slices.IndexFunc(readers, func(c *consumer) bool { return x.Delete || (c.Number == p.Active && !c.away()) })
+	switch {
+	case p == nil && x.Delete:
+		return CodeNotFound, fmt.Sprintf("no position '%s' of %s", x.Name, s.queue.vhost.named("stream", s.queue.Name))
+	case p == nil && positions.CheckName(x.Name) != "":
+		return CodePreconditionFailed, positions.CheckName(x.Name)
+	case at >= 0:
+		return CodePreconditionFailed, fmt.Sprintf("position '%s' is in use by session %d: stop its readers, or close that session",
+			x.Name, readers[at].Session)
+	case x.Offset > s.Next:
+		return CodePreconditionFailed, fmt.Sprintf("offset %d is beyond the stream's end, which is %d", x.Offset, s.Next)
+	}
+	return s.refuseName(x.Name)
+}
+
+func (m *Machine) applyPositionSet(x *entry.PositionSet) {
+	h := m.channelOf(&x.Ref)
+	if h == nil || !m.has(feature.StreamPositions) {
+		return
+	}
+	q, code, text := h.find(x.Stream)
+	if code == CodeOK && q.stream == nil {
+		code, text = CodePreconditionFailed, "only a stream has positions: "+q.vhost.named("queue", q.Name)
+	} else if code == CodeOK {
+		code, text = q.stream.refuseSet(x)
+	}
+	if code != CodeOK {
+		m.refuse(h, x.Kind(), code, text)
+		return
+	}
+	s, cx := q.stream, &m.context
+	p := s.setPosition(cx, x.Name, positions.Place{Offset: max(x.Offset, s.oldest().First)})
+	p.Missed, p.MissedAt = 0, 0
+	s.endTurn(cx, p)
+	if x.Delete {
+		s.deletePosition(cx, p)
+	} else {
+		s.passTurn(cx, p)
+	}
+	m.replyNamed(h, x.Kind(), false, q.Name, 0, 0)
+}
+
+// PositionInfo describes a position of a stream. Its stamps are Unix ms.
+type PositionInfo struct {
+	Stream, Name string
+	Offset       uint64 // of the first message that is not acknowledged
+	Lag          uint64 // the messages from there on that the stream has
+	Moved        int64
+	Missed       uint64 // the messages that were deleted before they were read
+	MissedAt     int64
+	Readers      int    // including those that wait for their turn
+	Connection   string // of the reader that has the turn, or ""
+}
+
+// stuckMillis is the time after which the position of an active reader is not merely waiting for its node's report.
+const stuckMillis = 10_000
+
+// Positions returns the positions of a stream, by name.
+func (m *View) Positions(vhost, stream string) (list []PositionInfo) {
+	v := m.vhost[vhost]
+	if v == nil || v.queueByName[stream] == nil || v.queueByName[stream].stream == nil {
+		return nil
+	}
+	s := v.queueByName[stream].stream
+	for _, p := range s.positions {
+		row := p.Row
+		if first := s.oldest().First; row.Active == 0 || m.header.Stamp-row.Moved >= stuckMillis {
+			row.Overtake(first, row.Behind(first, gapWide), m.header.Stamp)
+		}
+		x := PositionInfo{stream, p.Name, row.Offset, s.from(row.Offset), row.Moved, row.Missed, row.MissedAt, len(s.named[p.Name]), ""}
+		if c := v.consumer[p.Active]; c != nil {
+			x.Connection = c.channel.session.Connection
+		}
+		list = append(list, x)
+	}
+	return list
+}
