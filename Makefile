@@ -320,7 +320,7 @@ else ifeq ($(ONLY),recommended)
 else ifeq ($(ONLY),limping)
 	$(GO) test ./interop/bench -count=1 -timeout 30m -v -parallel 4 -run Limping -args -measure -only=limping
 else ifeq ($(ONLY),fleet)
-	$(GO) test ./interop/bench -count=1 -timeout 30m -v -run 'ALargeFleet|BesideAFlood' -args -measure -only=fleet
+	$(GO) test ./interop/bench -count=1 -timeout 30m -v -run 'ALargeFleet|DuringAFlood' -args -measure -only=fleet
 else ifeq ($(ONLY),huge)
 	$(GO) test -tags interop ./interop/faults/memory -count=1 -timeout 180m -v -skip WhateverItHasAdmitted
 else ifeq ($(ONLY),mqtt)

@@ -174,38 +174,43 @@ func (m *Machine) applyPositionSet(x *entry.PositionSet) {
 	m.replyNamed(h, x.Kind(), false, q.Name, 0, 0)
 }
 
-// PositionInfo describes a position of a stream. Its stamps are Unix ms.
-type PositionInfo struct {
-	Stream, Name string
-	Offset       uint64 // of the first message that is not acknowledged
-	Lag          uint64 // the messages from there on that the stream has
-	Moved        int64
-	Missed       uint64 // the messages that were deleted before they were read
-	MissedAt     int64
-	Readers      int    // including those that wait for their turn
-	Connection   string // of the reader that has the turn, or ""
+// PositionInfo describes a position of a stream.
+type PositionInfo = positions.Info
+
+// Positions returns the positions of a vhost's stream by name, or of all its streams for "".
+func (m *View) Positions(vhost, stream string) (list []PositionInfo) {
+	switch v := m.vhost[vhost]; {
+	case v == nil || v.streams == 0:
+	case stream != "":
+		list = v.queueByName[stream].appendPositions(nil, m.header.Stamp)
+	default:
+		v.queues.each(func(q *queue) { list = q.appendPositions(list, m.header.Stamp) })
+	}
+	return list
 }
 
-// stuckMillis is the time after which the position of an active reader is not merely waiting for its node's report.
-const stuckMillis = 10_000
-
-// Positions returns the positions of a stream, by name.
-func (m *View) Positions(vhost, stream string) (list []PositionInfo) {
-	v := m.vhost[vhost]
-	if v == nil || v.queueByName[stream] == nil || v.queueByName[stream].stream == nil {
-		return nil
+func (q *queue) appendPositions(list []PositionInfo, stamp int64) []PositionInfo {
+	if q == nil || q.stream == nil {
+		return list
 	}
-	s := v.queueByName[stream].stream
-	for _, p := range s.positions {
-		row := p.Row
-		if first := s.oldest().First; row.Active == 0 || m.header.Stamp-row.Moved >= stuckMillis {
-			row.Overtake(first, row.Behind(first, gapWide), m.header.Stamp)
-		}
-		x := PositionInfo{stream, p.Name, row.Offset, s.from(row.Offset), row.Moved, row.Missed, row.MissedAt, len(s.named[p.Name]), ""}
-		if c := v.consumer[p.Active]; c != nil {
+	for _, p := range q.stream.positions {
+		x := p.Describe(q.stream.oldest().First, gapWide, stamp)
+		x.Vhost, x.Stream, x.Lag, x.Readers = q.vhost.Name, q.Name, q.stream.from(x.Offset), len(q.stream.named[p.Name])
+		if c := q.vhost.consumer[p.Active]; c != nil {
 			x.Connection = c.channel.session.Connection
 		}
 		list = append(list, x)
+	}
+	return list
+}
+
+// OvertakenPositions returns some of the positions that have missed messages, from each vhost that has any.
+func (m *View) OvertakenPositions() (list []PositionInfo) {
+	for _, v := range m.vhosts {
+		if v.streams > 0 && m.vhost[v.Name] == v {
+			own := slices.DeleteFunc(m.Positions(v.Name, ""), func(x PositionInfo) bool { return !x.Overtaken })
+			list = append(list, own[:min(len(own), pausedListed)]...)
+		}
 	}
 	return list
 }

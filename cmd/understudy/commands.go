@@ -38,6 +38,7 @@ func helpSections() []helpSection {
 		}},
 		{"Queues and routing", []*cobra.Command{
 			queuesCommand(),
+			positionsCommand(),
 			exchangesCommand(),
 			bindingsCommand(),
 			policiesCommand(),

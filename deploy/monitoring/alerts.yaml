@@ -322,6 +322,20 @@ groups:
           summary: "The backlog of vhost {{ $labels.vhost }} has grown for 15 minutes, to {{ $value | humanize }} messages"
           remedy: "Find the queue with understudy queues list --only growing. Repair or add consumers."
 
+      - alert: UnderstudyPositionBehind
+        expr: |
+          max by (broker, vhost, stream, position) (understudy_position_lag) > 1000
+            > max by (broker, vhost, stream, position) (understudy_position_lag offset 5m)
+          or max by (broker, vhost, stream, position) (understudy_position_lag) > 0
+            and max by (broker, vhost, stream, position) (understudy_position_readers) == 0
+        for: 15m
+        keep_firing_for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Position {{ $labels.position }} of stream {{ $labels.stream }} in vhost {{ $labels.vhost }} is {{ $value | humanize }} messages behind"
+          remedy: "Start or repair its reader. If nobody needs it, delete it with understudy positions delete."
+
       # Expiry is left out, because applications delay messages with it.
       - alert: UnderstudyDeadLetters
         expr: sum by (broker, vhost, reason) (increase(understudy_vhost_dead_letters_total{reason!="expired"}[10m])) > 0

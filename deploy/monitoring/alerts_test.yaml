@@ -323,6 +323,24 @@ tests:
         exp_samples:
           - {labels: '{alertname="UnderstudyBacklogGrowing", vhost="growing"}', value: 1}
 
+  - name: a position raises an alert if it falls behind or its reader is away, and not if it catches up or has nothing to read
+    interval: 1m
+    input_series:
+      - {series: 'understudy_position_lag{vhost="slow"}', values: 0+500x30}
+      - {series: 'understudy_position_readers{vhost="slow"}', values: 1x30}
+      - {series: 'understudy_position_lag{vhost="away"}', values: 3x30}
+      - {series: 'understudy_position_readers{vhost="away"}', values: 0x30}
+      - {series: 'understudy_position_lag{vhost="replaying"}', values: 50000-500x30}
+      - {series: 'understudy_position_readers{vhost="replaying"}', values: 1x30}
+      - {series: 'understudy_position_lag{vhost="idle"}', values: 0x30}
+      - {series: 'understudy_position_readers{vhost="idle"}', values: 0x30}
+    promql_expr_test:
+      - expr: count by (alertname, vhost) (max_over_time(ALERTS{alertstate="firing", vhost!=""}[30m]))
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="UnderstudyPositionBehind", vhost="slow"}', value: 1}
+          - {labels: '{alertname="UnderstudyPositionBehind", vhost="away"}', value: 1}
+
   - name: new dead letters raise a passing alert, and neither expired nor old ones do
     interval: 1m
     input_series:

@@ -23,11 +23,11 @@ var floods = []load{
 	{name: "many-1MiB", queues: 20, bytes: 1 << 20, window: 10, prefetch: 10, ackEvery: 1},
 }
 
-// TestANeighbourBesideAFlood prints a Markdown table of another vhost's waits while a vhost without limits floods their Raft
+// TestANeighbourDuringAFlood prints a Markdown table of another vhost's waits while a vhost without limits floods their Raft
 // group, and while its AMQP clients reconnect. It runs only with -only=fleet; without -measure it is a smoke test.
-func TestANeighbourBesideAFlood(t *testing.T) {
+func TestANeighbourDuringAFlood(t *testing.T) {
 	if !*measuring && wanted("fleet") {
-		besideNeighbour(t, 1, func(url string) string { return reconnectAll(t, url, 10) })
+		withNeighbour(t, 1, func(url string) string { return reconnectAll(t, url, 10) })
 	}
 	if !*measuring || *only == "" || !wanted("fleet") {
 		return
@@ -36,7 +36,7 @@ func TestANeighbourBesideAFlood(t *testing.T) {
 	report.WriteString("| Nodes | Load | Result |" + waitsHeading(3))
 	run := func(name string, nodes int, disturb func(t *testing.T, url string) string) {
 		t.Run(fmt.Sprint(name, "-", nodes), func(t *testing.T) {
-			result, w := besideNeighbour(t, nodes, func(url string) string { return disturb(t, url) })
+			result, w := withNeighbour(t, nodes, func(url string) string { return disturb(t, url) })
 			fmt.Fprintf(&report, "| %d | %s | %s |%s", nodes, name, result, w.cells())
 			if w.confirm > tenantGoal {
 				t.Errorf("the other vhost's 99th percentile of a confirm is %v", w.confirm)
@@ -56,8 +56,8 @@ func TestANeighbourBesideAFlood(t *testing.T) {
 	fmt.Println(report.String()) // t.Log would indent the table
 }
 
-// besideNeighbour starts a cluster with one data group, and calls disturb with the URL of a vhost at the neighbour's node.
-func besideNeighbour(t *testing.T, nodes int, disturb func(url string) (result string)) (string, waits) {
+// withNeighbour starts a cluster with one data group, and calls disturb with the URL of a vhost at the neighbour's node.
+func withNeighbour(t *testing.T, nodes int, disturb func(url string) (result string)) (string, waits) {
 	c := harness.Start(t, harness.Options{Nodes: nodes, Direct: true, FrontEnds: true, Args: []string{"--groups=1"}})
 	defer c.Stop()
 	must(t, harness.MakeVhost("http://"+c.Node(1).Admin, noisyVhost))

@@ -100,6 +100,8 @@ var purposes = map[string]string{
 	"/api/queues/{vhost}/{name}/move":                  "moves ready messages to the queue in `{\"to\"}`, or with `{\"back\":true}` returns dead letters to the queues that gave them up. `?dry-run=true` makes a [preview](operate.md#previews)",
 	"/api/queues/{vhost}/{name}/dead-letters":          "counts the queue's dead letters by the queue that gave them up, and by the reason",
 	"/api/queues/{vhost}/{name}/truncate":              "deletes a stream's messages before `before_offset` or `before_time`",
+	"/api/queues/{vhost}/{name}/positions":             "a stream's [positions](streams.md#keep-a-position) with their lag",
+	"/api/queues/{vhost}/{name}/positions/{position}":  "creates a position or moves it to `offset` or `time`, or deletes it. Needs read permission",
 	"/api/queues/{vhost}/{name}/pause":                 "pauses the queue's deliveries to consumers",
 	"/api/queues/{vhost}/{name}/resume":                "resumes the deliveries of a paused queue",
 	"/api/history":                                     "past message counts and rates of the cluster and of each node, sampled every 5 s for the last hour and every minute for the last day; `?from=` is the start in Unix ms",

@@ -6,6 +6,7 @@ import (
 	"net/url"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/core"
 )
 
 // Objects declares, binds and deletes queues and exchanges on behalf of a user, with the same
@@ -17,6 +18,9 @@ type Objects interface {
 	DeleteQueue(ctx context.Context, user, vhost, name string, ifUnused, ifEmpty bool) error
 	PurgeQueue(ctx context.Context, user, vhost, name string) error
 	TruncateStream(ctx context.Context, user, vhost, name string, t api.Truncation) (api.Truncated, error)
+	Positions(vhost, stream string, shows func(*core.PositionInfo) bool) []api.Position
+	// SetPosition deletes the position if to is nil.
+	SetPosition(ctx context.Context, user, vhost, stream, name string, to *api.PositionTarget) error
 	// PauseQueue pauses or resumes a queue's deliveries.
 	PauseQueue(ctx context.Context, user, vhost, name string, paused bool) error
 	DeclareExchange(ctx context.Context, user, vhost, name string, x api.NewExchange) (created bool, err error)
@@ -32,6 +36,9 @@ func (h *Handler) objectRoutes() router {
 		{"DELETE", queue, h.deleteQueue},
 		{"DELETE", queue + "/contents", h.purgeQueue},
 		{"POST", queue + "/truncate", h.truncateStream},
+		{"GET", queue + "/positions", h.positions},
+		{"PUT", queue + "/positions/{position}", h.setPosition},
+		{"DELETE", queue + "/positions/{position}", h.setPosition},
 		{"PUT", queue + "/pause", h.pauseQueue(true)},
 		{"PUT", queue + "/resume", h.pauseQueue(false)},
 		{"PUT", exchange, h.declareExchange},

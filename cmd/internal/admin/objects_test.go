@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/core"
 )
 
 func (f *fake) DeclareQueue(_ context.Context, user, vhost, name string, _ api.NewQueue) (bool, error) {
@@ -19,6 +20,14 @@ func (f *fake) DeleteQueue(_ context.Context, user, vhost, name string, ifUnused
 
 func (f *fake) PauseQueue(_ context.Context, user, vhost, name string, paused bool) error {
 	return f.called("%s has %s in %s paused: %v", user, name, vhost, paused)
+}
+
+func (*fake) Positions(string, string, func(*core.PositionInfo) bool) []api.Position {
+	return []api.Position{}
+}
+
+func (f *fake) SetPosition(_ context.Context, user, vhost, stream, name string, _ *api.PositionTarget) error {
+	return f.called("%s sets %s of %s in %s", user, name, stream, vhost)
 }
 
 func (f *fake) TruncateStream(_ context.Context, user, vhost, name string, _ api.Truncation) (api.Truncated, error) {

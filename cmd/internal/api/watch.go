@@ -32,6 +32,7 @@ const (
 	ProblemRedelivery     = "redelivery-loop"
 	ProblemLettersWait    = "dead-letters-wait"
 	ProblemQueuePaused    = "queue-paused"
+	ProblemOvertaken      = "position-overtaken"
 	ProblemVhostFull      = "vhost-full"
 	ProblemSharedID       = "session-conflict"
 	ProblemIgnored        = "argument-ignored"

@@ -67,6 +67,15 @@ var provocations = map[string]func(t *testing.T) *Node{
 		administer(t, n, "PUT", "/api/vhost-limits/%2F/max-bytes", `{"value":10}`)
 		return n
 	},
+	api.ProblemOvertaken: func(t *testing.T) *Node {
+		n := serving(t, settings(t, 1))
+		administer(t, n, "PUT", "/api/queues/%2F/q", `{"durable":true,"arguments":{"x-queue-type":"stream"}}`)
+		administer(t, n, "PUT", "/api/queues/%2F/q/positions/away", `{"offset":0}`)
+		administer(t, n, "POST", "/api/exchanges/%2F/amq.default/publish",
+			`{"properties":{},"routing_key":"q","payload":"missed","payload_encoding":"string"}`)
+		administer(t, n, "POST", "/api/queues/%2F/q/truncate", `{"before_offset":1}`)
+		return n
+	},
 	api.ProblemQueuePaused: func(t *testing.T) *Node {
 		c := settings(t, 1)
 		n := serving(t, c)

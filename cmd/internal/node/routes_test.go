@@ -95,6 +95,8 @@ var changes = [][3]string{
 	{"PUT", "/api/queues/VHOST/gone/pause"},
 	{"POST", "/api/queues/VHOST/gone/truncate", `{"before_offset":0}`},
 	{"PUT", "/api/queues/VHOST/gone/resume"},
+	{"PUT", "/api/queues/VHOST/gone/positions/p", `{"offset":0}`},
+	{"DELETE", "/api/queues/VHOST/gone/positions/p"},
 	{"DELETE", "/api/queues/VHOST/gone/contents"},
 	{"DELETE", "/api/bindings/VHOST/e/it/q/gone/k"},
 	{"DELETE", "/api/bindings/VHOST/e/it/e/gone/k"},

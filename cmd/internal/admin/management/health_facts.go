@@ -106,6 +106,7 @@ func (h *Health) facts() *health.Facts {
 			f.Work[g] = m.Work()
 			f.Loops = append(f.Loops, m.Loops()...)
 			f.Paused = append(f.Paused, m.PausedQueues()...)
+			f.Overtaken = append(f.Overtaken, m.OvertakenPositions()...)
 			f.Stranded = append(f.Stranded, m.StrandedLetters()...)
 			f.Conflicts = append(f.Conflicts, m.SessionConflicts()...)
 			f.Ignored = append(f.Ignored, m.IgnoredArguments()...)

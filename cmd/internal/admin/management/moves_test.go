@@ -67,6 +67,7 @@ func TestMovingMessagesNeedsPermissionsForBothQueues(t *testing.T) {
 		{"POST", "/api/queues/%2F/from/move", `{"to":"else"}`, 403, "write access to queue 'else'"},
 		{"POST", "/api/queues/%2F/to/move?dry-run=true", `{"to":"from"}`, 403, "read access to queue 'to'"},
 		{"PUT", "/api/queues/%2F/from/pause", "", 403, "configure access to queue 'from'"},
+		{"PUT", "/api/queues/%2F/to/positions/p", `{"offset":0}`, 403, "read access to queue 'to'"},
 		{"POST", "/api/queues/%2F/from/truncate", `{"before_offset":0}`, 403, "configure access to queue 'from'"},
 	})
 }

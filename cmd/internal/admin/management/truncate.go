@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -26,7 +27,10 @@ func (c *Cluster) TruncateStream(ctx context.Context, user, vhost, name string, 
 		return result, err
 	}
 	defer session.End()
-	before, err := c.firstToKeep(vhost, name, t)
+	if !c.hasFeature(vhost, feature.Erasure) {
+		return result, api.Conflict{Err: errors.New("truncation needs every node of every site at this version: see understudy upgrade status")}
+	}
+	before, err := c.offsetOf(vhost, name, t.BeforeOffset, t.BeforeTime)
 	if err := cmp.Or(c.Err(), err); err != nil {
 		return result, err
 	}
@@ -43,15 +47,12 @@ func (c *Cluster) TruncateStream(ctx context.Context, user, vhost, name string, 
 	return result, nil
 }
 
-// firstToKeep returns the offset that a truncation selects.
-func (c *Cluster) firstToKeep(vhost, name string, t api.Truncation) (uint64, error) {
-	switch {
-	case !c.hasFeature(vhost, feature.Erasure):
-		return 0, api.Conflict{Err: errors.New("truncation needs every node of every site at this version: see understudy upgrade status")}
-	case t.BeforeOffset != nil:
-		return *t.BeforeOffset, nil
+// offsetOf returns an offset of a stream, or if that is nil the offset of its first message from a time on.
+func (c *Cluster) offsetOf(vhost, name string, offset *uint64, since time.Time) (uint64, error) {
+	if offset != nil {
+		return *offset, nil
 	}
-	found := ask(c, vhost, offsetAt, offsetRequest{vhost, name, max(t.BeforeTime.UnixMilli(), 1)})
+	found := ask(c, vhost, offsetAt, offsetRequest{vhost, name, max(since.UnixMilli(), 1)})
 	if found.Unreadable {
 		return 0, api.Unavailable{Err: errors.New("the messages of that time cannot be read yet: try again, or name an offset")}
 	}

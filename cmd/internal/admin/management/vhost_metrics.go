@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// VhostMetrics returns the values of /metrics/vhosts. It reads totals, so its cost does not depend on the number of queues.
+// VhostMetrics returns the values of /metrics/vhosts. It reads totals, and visits only the queues of vhosts with streams.
 func (c *Cluster) VhostMetrics() telemetry.Vhosts {
 	status := c.Health.Assess()
 	if !status.Active { // a standby's copies would be counted twice
@@ -43,6 +43,7 @@ func useOf(m *core.View, v core.VhostInfo) *telemetry.VhostUse {
 	traffic, letters := m.Traffic(v.Name)
 	use := &telemetry.VhostUse{
 		VhostInfo: v, Connections: m.FragmentUse(v.Name, "").Sessions, DeadLetters: letters.Forwarded(), Opened: map[string]uint64{},
+		Positions: m.Positions(v.Name, ""),
 	}
 	for i := range traffic {
 		if t := &traffic[i]; t.Node != 0 { // node 0 has the broker's own work

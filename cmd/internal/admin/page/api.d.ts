@@ -1408,6 +1408,19 @@ declare namespace api {
   interface NewLimit {
     value: number | null;
   }
+  interface Position {
+    name: string;
+    offset: number;
+    lag: number;
+    missed: number;
+    readers: number;
+    connection: string;
+    moved: number;
+  }
+  interface PositionTarget {
+    offset?: number;
+    time: string;
+  }
   interface Protection {
     protected: boolean;
     summary: string;

@@ -41,7 +41,8 @@ var rules = []func(*Facts) []api.Problem{
 	staleBackups, failingAutoBackup, unverifiedBackups, silentBackends,
 	unencryptedCopies, unusableKeys, unhonouredKeys, loneNode, redeliveryLoops, sessionConflicts, ignoredArguments, shortTTLs,
 	splitBrain, fencedCluster, relayedAlert, primarySide, standbySide, automaticFailover, otherSite, blockedRejoin, lostTailFiles,
-	standbyAhead, pausedQueues, weakPasswords, weakPeerSecret, twoVoters, strandedSidecars, endedBackups, unfitStandbys,
+	standbyAhead, pausedQueues, overtakenPositions,
+	weakPasswords, weakPeerSecret, twoVoters, strandedSidecars, endedBackups, unfitStandbys,
 	func(f *Facts) []api.Problem { return slices.Concat(f.Unapplied, f.Budgets) },
 }
 

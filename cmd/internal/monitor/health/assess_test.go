@@ -371,6 +371,9 @@ var states = append(placementStates, []state{
 	{"dead-letters-wait", "queues move --to QUEUE --vhost / -- q", changes{
 		func(f *Facts) { f.Stranded = []core.StrandedLetters{{Vhost: "/", Queue: "q", Count: 1}} },
 	}},
+	{"position-overtaken", "positions delete --vhost / -- q", changes{
+		func(f *Facts) { f.Overtaken = []core.PositionInfo{{Vhost: "/", Stream: "q"}} },
+	}},
 	{"queue-paused", "queues resume --vhost / -- q", changes{func(f *Facts) { f.Paused = []core.PausedQueue{{Vhost: "/", Queue: "q"}} }}},
 	{"restored-from-pair", "its reason", changes{contested(false)}},
 	{"rejoin-blocked", "wrong token", changes{former, func(f *Facts) {
@@ -438,7 +441,7 @@ func TestOnlyTheProblemsOfOneVhostLeaveTheClusterHealthy(t *testing.T) {
 	ofVhost := []string{
 		api.ProblemQueuePaused, api.ProblemRedelivery, api.ProblemLettersWait, api.ProblemVhostFull, api.ProblemShortTTL,
 		api.ProblemSharedID, api.ProblemIgnored, api.ProblemWorkLimit, api.ProblemBridge, api.ProblemBridgeWaits, api.ProblemSetAside,
-		api.ProblemStranded, api.ProblemMigrationHarms,
+		api.ProblemStranded, api.ProblemMigrationHarms, api.ProblemOvertaken,
 	}
 	for _, c := range states {
 		v := after(10*time.Second, changed(healthy(), c.changes))

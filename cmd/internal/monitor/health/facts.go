@@ -63,6 +63,7 @@ type Facts struct {
 	Work         map[uint64]core.Work
 	Loops        []core.Loop
 	Paused       []core.PausedQueue
+	Overtaken    []core.PositionInfo
 	Stranded     []core.StrandedLetters
 	Conflicts    []core.SessionConflict
 	Ignored      []core.IgnoredArgument

@@ -110,6 +110,7 @@ var kinds = map[string]kind{
 	api.ProblemSharedID:       {common: true, acceptable: true},
 	api.ProblemRedelivery:     {common: true, acceptable: true},
 	api.ProblemLettersWait:    {common: true, acceptable: true, canWait: true},
+	api.ProblemOvertaken:      {acceptable: true, canWait: true},
 	api.ProblemQueuePaused:    {common: true, acceptable: true, canWait: true},
 	api.ProblemIgnored:        {common: true, acceptable: true, canWait: true},
 	api.ProblemBackupStale:    {delay: 2 * time.Second, explains: []string{api.ProblemBackupEnded}},

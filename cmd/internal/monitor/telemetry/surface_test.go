@@ -46,7 +46,7 @@ func (oneOfEach) Connections() []Connection          { return make([]Connection,
 
 func oneVhost() Vhosts {
 	return Vhosts{
-		Led:     []*VhostUse{{Opened: map[string]uint64{"": 0}, Limits: map[string]int64{"": 0}}},
+		Led:     []*VhostUse{{Opened: map[string]uint64{"": 0}, Limits: map[string]int64{"": 0}, Positions: []core.PositionInfo{{}}}},
 		Waiting: map[string]bool{"/": false},
 		Status:  api.Status{Problems: []api.Problem{{Vhost: "/"}}},
 	}

@@ -26,6 +26,7 @@ type VhostUse struct {
 	Opened      map[string]uint64 // connections, by node
 	DeadLetters core.Buried
 	Limits      map[string]int64 // only in the first fragment
+	Positions   []core.PositionInfo
 }
 
 // sample is one series. Its labels are alternating names and values.
@@ -57,6 +58,15 @@ func single(name, help string, value func(*VhostUse) uint64) vhostMetric {
 	return split(name, help, func(v *VhostUse) []sample { return []sample{{value: value(v)}} })
 }
 
+func ofPosition(name, help string, value func(*core.PositionInfo) uint64) vhostMetric {
+	return split(name, help, func(v *VhostUse) (list []sample) {
+		for _, p := range v.Positions {
+			list = append(list, sample{[]string{"stream", p.Stream, "position", p.Name}, value(&p)})
+		}
+		return list
+	})
+}
+
 // byLabel returns a sample for each key, in order.
 func byLabel[N int64 | uint64](label string, values map[string]N) (list []sample) {
 	for _, key := range slices.Sorted(maps.Keys(values)) {
@@ -83,6 +93,10 @@ var vhostMetrics = []vhostMetric{
 	single("understudy_vhost_messages_ready", "Messages that wait for a consumer, without those of streams.",
 		func(v *VhostUse) uint64 { return v.Ready }),
 	split("understudy_vhost_dead_letters_total", "Messages sent to a dead-letter exchange, by reason.", deadLettersByReason),
+	ofPosition("understudy_position_lag", "Messages of a stream that the readers of a position have yet to acknowledge.",
+		func(p *core.PositionInfo) uint64 { return p.Lag }),
+	ofPosition("understudy_position_readers", "Readers of a position, also those that wait for their turn.",
+		func(p *core.PositionInfo) uint64 { return uint64(p.Readers) }),
 	{"understudy_vhost_publishers_waiting", "1 if this node makes the publishers wait, as at a limit or in an alarm.", waitingPublishers},
 	{"understudy_vhost_problem", "Current problems that concern only this vhost. Absent if there is none.", problemsByVhost},
 }

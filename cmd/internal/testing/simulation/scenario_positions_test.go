@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +15,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core"
 )
 
@@ -247,5 +249,33 @@ func TestAPositionPassesFilteredMessagesAndCountsDeletedOnes(t *testing.T) {
 			w.Errorf("the position of the filter is %+v", p)
 		}
 		n.awaitText("/api/queues/%2F/"+streamName, fmt.Sprintf(`"deliver_get":%d,`, got+1))
+	})
+}
+
+func TestAnOperatorMovesAPositionThatARestoreBringsBack(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		s := startSiteOfGroups(w, 1, 1)
+		n := s.contact()
+		_, restore := backedUpShop(s)
+		c := n.openClient("shop")
+		c.declare("stream", streamName)
+		c.store(streamName, "before")
+		time.Sleep(time.Second)
+		since := time.Now()
+		c.store(streamName, "after")
+		const route = "/api/queues/shop/" + streamName + "/positions"
+		w.Must("set the position", w.Operator.Call(n, http.MethodPut, route+"/billing", api.PositionTarget{Time: since}, nil))
+		restore.at = n.awaitRecoveryPoint()
+		n.mustSubmit(http.MethodDelete, route+"/billing", "")
+		restore.mustRun(w)
+		if d := nextFrom(w, "a message", n.openClient("shop").readAs("billing", nil)); string(d.Body) != "after" {
+			w.Errorf("the reader begins with %q", d.Body)
+		}
+		if got := mustGet[[]api.Position](n, route); len(got) != 1 || got[0].Lag != 1 || got[0].Readers != 1 {
+			w.Errorf("the positions are %+v", got)
+		}
+		if n.submit(http.MethodPut, route+"/billing", `{"offset":0}`) == nil {
+			w.Errorf("a position was moved under its reader")
+		}
 	})
 }

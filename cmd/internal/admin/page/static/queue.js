@@ -13,6 +13,7 @@ import { MessageCharts } from "./chart.js";
 import { ClientLink, useClientNames } from "./clientnames.js";
 import { isCustomTag, stuckSeconds, Unacked } from "./unacked.js";
 import { MessageGroups } from "./messagegroups.js";
+import { Positions } from "./positions.js";
 import { MoveMessages, Purge } from "./deadletters.js";
 import { ReadyMessages } from "./messages.js";
 import { QueueHistory } from "./find.js";
@@ -46,6 +47,7 @@ export function Queue({ route }) {
       <${MessageCharts} series=${series} />
       ${q.message_groups && html`<${MessageGroups} vhost=${vhost} path=${path} counts=${q.message_groups} />`}
       ${!stream && html`<${Unacked} vhost=${vhost} live=${unacked} total=${q.messages_unacknowledged} />`}
+      ${stream && html`<${Positions} path=${path} editable=${mayChange(q, "read")} />`}
       <${Consumers} queue=${q} />
       <${Bindings} title="Bindings" vhost=${vhost} end=${{ destination: name, destination_type: "queue" }} editable=${mayChange(q, "write")} />
       ${!q.exclusive && html`<${ReadyMessages} path=${path} route=${route} stream=${stream} />`}
