@@ -4,9 +4,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// The header and the consumer arguments for filtering a stream.
+// The consumer arguments for filtering a stream.
 const (
-	headerFilterValue  = "x-stream-filter-value"
 	argumentFilter     = "x-stream-filter"
 	argumentUnfiltered = "x-stream-match-unfiltered"
 )
@@ -20,31 +19,34 @@ type filtered struct {
 	list       []message.Numbered
 }
 
-// filter wraps r in the stream filter that a consumer's arguments request, if any.
-func filter(r Reader, arguments []byte) Reader {
-	t, err := message.ParseTable(arguments)
-	if err != nil {
-		return r
+// filter opens a reader, and wraps it in the stream filter that a consumer's arguments request, if any. The reader may skip
+// the messages that have none of the keys.
+func filter(arguments []byte, open func(keys []message.FilterKey) Reader) Reader {
+	t := message.TableOf(arguments)
+	f := &filtered{values: map[string]bool{}}
+	var keys []message.FilterKey
+	add := func(value string) {
+		f.values[value] = true
+		keys = append(keys, message.FilterKeyOf([]byte(value)))
 	}
-	f := &filtered{Reader: r, values: map[string]bool{}}
-	asked, there := t.Get(argumentFilter)
+	asked, _ := t.Get(argumentFilter)
 	switch x := asked.(type) {
 	case string:
-		f.values[x] = true
+		add(x)
 	case []any:
 		for _, value := range x {
 			if text, ok := value.(string); ok {
-				f.values[text] = true
+				add(text)
 			}
 		}
 	default:
-		there = false
+		return open(nil)
 	}
-	if !there {
-		return r
+	if unfiltered, _ := t.Get(argumentUnfiltered); unfiltered == true {
+		f.unfiltered = true
+		add("")
 	}
-	unfiltered, _ := t.Get(argumentUnfiltered)
-	f.unfiltered = unfiltered == true
+	f.Reader = open(keys)
 	return f
 }
 
@@ -63,7 +65,7 @@ func (f *filtered) Next(limit int) ([]message.Numbered, error) {
 		}
 		scanned += len(list)
 		for _, m := range list {
-			if f.matches(m.Record) {
+			if m.Skipped == 0 && f.matches(m.Record) {
 				f.list = append(f.list, m)
 			}
 		}
@@ -75,10 +77,10 @@ func (f *filtered) matches(record []byte) bool {
 	if message.ParseRecord(record, &f.record) != nil {
 		return true // the endpoint reports the malformed record when it tries to send it
 	}
-	value := message.Header(f.record.Properties, headerFilterValue)
+	value := message.Header(f.record.Properties, message.HeaderFilterValue)
 	if value == nil {
 		return f.unfiltered
 	}
 	text, isText := message.Value(value).(string)
-	return isText && (f.values[text] || (text == "" && f.unfiltered))
+	return isText && f.values[text]
 }

@@ -2,16 +2,18 @@ package session
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/understudy-mq/understudy/core/message"
 )
 
 // someMessages is a fake stream, given as each message's filter value; "-" is a message without
-// one.
+// one. It skips all that its keys allow.
 type someMessages struct {
 	Reader
 	values []string
+	keys   []message.FilterKey
 	next   int
 }
 
@@ -19,10 +21,16 @@ func (s *someMessages) Next(limit int) (list []message.Numbered, err error) {
 	for ; s.next < len(s.values) && len(list) < limit; s.next++ {
 		p := message.Properties{}
 		if value := s.values[s.next]; value != "-" {
-			p.Set, p.Headers = message.PropHeaders, message.AppendTable(nil, message.Table{{Key: headerFilterValue, Value: value}})
+			p.Set, p.Headers = message.PropHeaders, message.AppendTable(nil, message.Table{{Key: message.HeaderFilterValue, Value: value}})
 		}
 		record := message.AppendRecord(nil, &message.Record{Form: message.FormAMQP091, Properties: message.AppendProperties(nil, &p)})
-		list = append(list, message.Numbered{Offset: uint64(s.next), Record: record})
+		m := message.Numbered{Offset: uint64(s.next), Record: record}
+		if parsed := (message.Record{}); len(s.keys) > 0 && message.ParseRecord(record, &parsed) == nil {
+			if !slices.Contains(s.keys, parsed.FilterKey()) {
+				m.Record, m.Skipped = nil, 1
+			}
+		}
+		list = append(list, m)
 	}
 	return list, nil
 }
@@ -41,7 +49,9 @@ func TestAReaderWithAFilterGetsOnlyMatchingMessages(t *testing.T) {
 		{message.Table{{Key: argumentFilter, Value: "none"}}, "[]"},
 	} {
 		for limit := 1; limit < 6; limit++ {
-			r := filter(&someMessages{values: values}, message.AppendTable(nil, x.arguments))
+			r := filter(message.AppendTable(nil, x.arguments), func(keys []message.FilterKey) Reader {
+				return &someMessages{values: values, keys: keys}
+			})
 			got := []uint64{}
 			for {
 				list, err := r.Next(limit)

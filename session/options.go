@@ -73,8 +73,8 @@ func (h Home) Groups() []uint64 {
 type Options struct {
 	Node uint64
 	// Read returns a reader of a stream, from the position in a core.EffectReading. It is nil if
-	// there are no streams.
-	Read      func(group, stream, offset uint64, since int64) Reader
+	// there are no streams. With keys, the reader may skip other messages; see message.Numbered.
+	Read      func(group, stream, offset uint64, since int64, keys []message.FilterKey) Reader
 	VhostHome func(vhost string) (Home, bool) // looks a vhost up; safe from any goroutine
 	// Withheld returns a session's deliveries that are waiting for a standby, on the channels for
 	// which on returns true. Each delivery is returned once. May be nil. Safe from any goroutine.

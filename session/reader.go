@@ -13,8 +13,12 @@ func (s *Session) Read(e *Event) Reader {
 	if r.Offset == core.NoTurn {
 		return Idle{}
 	}
-	source := &followed{s.group.o.Read(s.group.id, r.Stream, r.Offset, r.NotBefore), s, r.Channel, r.Consumer, r.Offset, r.NotBefore != 0}
-	return passing{tapped{filter(source, r.Arguments), s, r.Channel, r.Queue}, source}
+	source := &followed{session: s, channel: r.Channel, consumer: r.Consumer, next: r.Offset, seeks: r.NotBefore != 0}
+	matching := filter(r.Arguments, func(keys []message.FilterKey) Reader {
+		source.Reader = s.group.o.Read(s.group.id, r.Stream, r.Offset, r.NotBefore, keys)
+		return source
+	})
+	return passing{tapped{matching, s, r.Channel, r.Queue}, source}
 }
 
 // Note is like Progress for the rest of a stream consumer's news. It sets the note's session.
@@ -70,7 +74,11 @@ func (f *followed) Next(limit int) ([]message.Numbered, error) {
 		return list, err
 	}
 	end := list[len(list)-1].Offset + 1
-	if missed := (end - f.next - uint64(len(list))) % core.OffsetJump; missed > 0 && !f.seeks {
+	var found uint64
+	for i := range list {
+		found += max(list[i].Skipped, 1)
+	}
+	if missed := (end - f.next - found) % core.OffsetJump; missed > 0 && !f.seeks {
 		f.session.Note(&entry.ReaderNote{Ref: entry.Ref{Channel: f.channel}, Tag: f.consumer, Missed: missed})
 	}
 	f.next, f.seeks = end, false

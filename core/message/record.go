@@ -138,6 +138,9 @@ type Part struct {
 type Numbered struct {
 	Offset uint64
 	Record []byte
+	// Skipped is 0, unless a reader with filter keys has skipped this many consecutive messages, of which the last has
+	// Offset. There is then no Record.
+	Skipped uint64
 }
 
 // HeaderOffset is the header that carries a message's offset in its stream.

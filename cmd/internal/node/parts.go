@@ -20,6 +20,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/tracing"
 	"github.com/understudy-mq/understudy/cmd/internal/site/lastbackup"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
+	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/session"
 )
@@ -147,8 +148,8 @@ func (n *Node) newBroker() *session.Broker {
 		Trace:          trace,
 		Published:      published,
 		Lap:            n.o.Lap,
-		Read: func(group, stream, offset uint64, since int64) session.Reader {
-			return n.readers.Read(group, stream, offset, since) // openSite creates the readers
+		Read: func(group, stream, offset uint64, since int64, keys []message.FilterKey) session.Reader {
+			return n.readers.Read(group, stream, offset, since, keys) // openSite creates the readers
 		},
 	})
 }

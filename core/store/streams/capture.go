@@ -30,7 +30,7 @@ func (x *Stream) cloneInto(view *Set) *Stream {
 	defer x.mu.Unlock()
 	clone := &Stream{set: view, id: x.id, dir: x.dir, gaps: slices.Clone(x.gaps)}
 	for _, f := range x.files {
-		clone.files = append(clone.files, new(*f))
+		clone.files = append(clone.files, f.clone())
 	}
 	return clone
 }

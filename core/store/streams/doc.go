@@ -3,7 +3,8 @@
 //
 // Guarantees: messages written before Collect are on disk once Unsaved.Sync returns, and the rows
 // that Collect reported describe them. A reader gets messages as they were written, or ErrDamaged.
-// It gets every message from its offset on, in order, except those that retention removed first.
+// It gets every message from its offset on, in order, except those that retention removed first,
+// and those that it reports as skipped for its filter.
 //
 // Not guaranteed: messages written after the last Collect. The caller writes them again after
 // reopening the files.

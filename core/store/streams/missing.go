@@ -161,7 +161,7 @@ func (x *Stream) fileBeforeGap(from uint64) (back *file, absent file) {
 	absent = *x.absent[i]
 	back = &file{first: absent.first, next: absent.first, linked: x.set.linked}
 	if i := slices.IndexFunc(x.files, startsAt(absent.first)); i >= 0 {
-		*back = *x.files[i]
+		back = x.files[i].clone()
 	}
 	back.changed = true
 	if back.next != from || slices.ContainsFunc(x.files, func(f *file) bool { return from <= f.first && f.first < absent.next }) {

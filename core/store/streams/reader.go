@@ -1,7 +1,6 @@
 package streams
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -21,8 +20,9 @@ const readBytes = 256 << 10
 // Reader reads a stream. Only one goroutine at a time may use it.
 type Reader struct {
 	stream *Stream
-	next   uint64 // offset of the next message to consider
-	since  int64  // messages before this timestamp are skipped; 0 skips none
+	next   uint64              // offset of the next message to consider
+	since  int64               // messages before this timestamp are skipped; 0 skips none
+	keys   []message.FilterKey // see Only
 
 	of   *file // the file being read, or nil
 	f    vfs.File
@@ -157,13 +157,15 @@ func (r *Reader) nextBlock(keep bool) (more bool, err error) {
 	return true, nil
 }
 
-// fill refills the buffer with at least minimum bytes, starting at the next block.
+// fill refills the buffer with at least minimum bytes, starting at the next block. A reader with keys may skip blocks
+// instead.
 func (r *Reader) fill(minimum int) (more bool, err error) {
 	end, err := r.position()
 	if err != nil || r.of == nil {
 		return false, err
 	}
-	r.at -= int64(len(r.rest))
+	begun := r.rest // the start of the next block
+	r.at -= int64(len(begun))
 	r.rest = nil
 	r.blockAt = r.at
 	r.blockFirst = r.due
@@ -174,16 +176,32 @@ func (r *Reader) fill(minimum int) (more bool, err error) {
 	if int64(minimum) > left {
 		return false, r.damaged()
 	}
-	n := int(min(left, int64(max(readBytes, minimum))))
-	if cap(r.buf) < n || cap(r.buf) > 2*max(readBytes, minimum) {
+	wanted := int64(readBytes)
+	// A skip before the start time is found would count as a start, and a reader that resumes there would get older messages.
+	filters := len(r.keys) > 0 && r.since == 0
+	if filters {
+		moved, stop, err := r.skip(end)
+		if moved || err != nil {
+			return moved, err
+		}
+		if stop > 0 {
+			wanted = stop - r.at
+		}
+	}
+	n := int(min(left, max(wanted, int64(minimum))))
+	if cap(r.buf) < n || cap(r.buf) > 2*max(readBytes, n) {
 		r.buf = make([]byte, n)
 	}
 	r.buf = r.buf[:n]
-	read, err := readAt(r.f, r.buf, r.at)
+	kept := copy(r.buf, begun)
+	read, err := readAt(r.f, r.buf[kept:], r.at+int64(kept))
 	if err != nil && !errors.Is(err, io.EOF) {
 		return false, fmt.Errorf("%s: %w", r.stream.path(r.of), err)
 	}
-	clear(r.buf[read:]) // the end of a truncated file must not look like the blocks of the last read
+	clear(r.buf[kept+read:]) // the end of a truncated file must not look like the blocks of the last read
+	if filters {
+		r.learn(r.buf, r.at)
+	}
 	r.rest = r.buf
 	r.at += int64(n)
 	return true, nil
@@ -273,55 +291,6 @@ func (r *Reader) want(l *gap) error {
 	}
 	r.next = max(r.next, l.from)
 	return r.stream.want(r, l)
-}
-
-// seek returns the position of a block at or shortly before the reader's next message. It extends
-// the file's sparse index with the blocks that it scans.
-func (r *Reader) seek(end int64) (mark, error) {
-	x, f := r.stream, r.of
-	x.mu.Lock()
-	looked := file{marks: slices.Clone(f.marks), marked: f.marked}
-	x.mu.Unlock()
-	buf := make([]byte, 0, 64<<10)
-	for at := looked.marked; looked.marked < end && !looked.passed(r.next); {
-		if skip := looked.marked - at; skip+headBytes > int64(len(buf)) {
-			at = looked.marked
-			buf = buf[:min(int64(cap(buf)), end-at)]
-			if _, err := readAt(r.f, buf, at); err != nil && !errors.Is(err, io.EOF) {
-				return mark{}, fmt.Errorf("%s: %w", x.path(f), err)
-			}
-		}
-		h, ok := head{}, false
-		if b := buf[looked.marked-at:]; len(b) >= headBytes {
-			h, ok = readHead(b)
-		}
-		if !ok || looked.marked+headBytes+int64(h.length) > end {
-			break // the damage is reported when the block is read
-		}
-		looked.markAt(&h)
-	}
-	x.mu.Lock()
-	if looked.marked > f.marked && looked.marked <= f.bytes {
-		f.marks = looked.marks
-		f.marked = looked.marked
-	}
-	x.mu.Unlock()
-	return looked.before(r.next, f.first), nil
-}
-
-// passed reports whether the file's sparse index extends beyond offset.
-func (f *file) passed(offset uint64) bool {
-	return len(f.marks) > 0 && f.marks[len(f.marks)-1].offset > offset
-}
-
-// before returns the last indexed block that starts at or before offset, or else the file's first
-// block.
-func (f *file) before(offset, first uint64) mark {
-	n, _ := slices.BinarySearchFunc(f.marks, offset+1, func(m mark, offset uint64) int { return cmp.Compare(m.offset, offset) })
-	if n > 0 {
-		return f.marks[n-1]
-	}
-	return mark{offset: first}
 }
 
 // Close ends the reader.

@@ -198,13 +198,12 @@ func (x *Stream) truncate(f *file, at int64, first uint64, rest *file, copied in
 		x.files = slices.Delete(x.files, i, i+1)
 		x.rowless = append(x.rowless, f.first)
 	} else {
-		left := *f
-		left.marks = slices.DeleteFunc(slices.Clone(f.marks), func(m mark) bool { return m.at >= at })
+		left := f.clone()
+		left.cut(at)
 		left.bytes = at
 		left.next = l.from
-		left.marked = min(f.marked, at)
 		left.changed = true
-		x.files[i] = &left
+		x.files[i] = left
 	}
 	f.next = f.first // makes the file's readers search for their position again
 	x.set.markSideChanged(x)

@@ -43,7 +43,7 @@ func (x *Stream) adoptFromPrevious(absent *file) {
 	if i < 0 || slices.ContainsFunc(x.files, func(f *file) bool { return f.span().Overlaps(absent.span()) }) {
 		return
 	}
-	longer := x.extendIntact(new(*x.files[i]), absent.next)
+	longer := x.extendIntact(x.files[i].clone(), absent.next)
 	// Messages with another timestamp come from entries that never became durable, and whose offsets were used again.
 	if longer.next == absent.next && longer.until == absent.until {
 		longer.changed = true

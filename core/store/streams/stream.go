@@ -62,18 +62,8 @@ type file struct {
 	changed      bool  // the file's row is out of date
 	filled       bool  // its messages were fetched from another node
 	linked       bool  // it is a hard link shared with another store
-	marks        []mark
-	marked       int64 // the index in marks covers the file up to this position
+	index
 }
-
-// mark is an entry of a file's sparse index: a block's first offset and its position in the file.
-type mark struct {
-	offset uint64
-	at     int64
-}
-
-// markBytes is the approximate distance between the entries of a file's sparse index.
-const markBytes = 256 << 10
 
 func (x *Stream) path(f *file) string { return x.set.fs.PathJoin(x.dir, fmt.Sprintf("%020d", f.first)) }
 
@@ -226,7 +216,9 @@ func (x *Stream) written(f *file, at int64, first uint64) {
 	if f.next != first || f.bytes != at {
 		return
 	}
-	f.mark(x.buf)
+	if f.marked == f.bytes {
+		f.addBlocks(x.buf)
+	}
 	f.bytes = at + int64(len(x.buf))
 	f.next = x.next
 	f.until = x.stamp
@@ -234,26 +226,6 @@ func (x *Stream) written(f *file, at int64, first uint64) {
 	if x.buf = x.buf[:0]; cap(x.buf) > 2*bufferBytes {
 		x.buf = nil
 	}
-}
-
-// mark adds newly appended blocks to the file's sparse index, if the index covers all earlier ones.
-func (f *file) mark(b []byte) {
-	if f.marked != f.bytes {
-		return
-	}
-	for len(b) >= headBytes {
-		h, _ := readHead(b)
-		f.markAt(&h)
-		b = b[headBytes+int(h.length):]
-	}
-}
-
-// markAt extends the sparse index over the block at position f.marked.
-func (f *file) markAt(h *head) {
-	if n := len(f.marks); n == 0 || f.marked-f.marks[n-1].at >= markBytes {
-		f.marks = append(f.marks, mark{h.first, f.marked})
-	}
-	f.marked += headBytes + int64(h.length)
 }
 
 func (x *Stream) openTail(f *file) (err error) {

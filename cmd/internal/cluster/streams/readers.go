@@ -19,8 +19,9 @@ import (
 	"github.com/understudy-mq/understudy/session/gate"
 )
 
-// kindRead requests messages of a stream: a readRequest. The response has, for each message, its
-// offset, its size and its record. A record above readBytes comes alone, in pieces.
+// kindRead requests messages of a stream: a readRequest, and the reader's filter keys, which 0.7.0 ignores. The response
+// has, for each message, its offset, its size and its record. A record above readBytes comes alone, in pieces. Skipped
+// messages have their last offset, the size 0 and their number.
 const kindRead = "read stream"
 
 type readRequest struct {
@@ -65,15 +66,20 @@ func NewReaders(set *groups.Set, g *gate.Gate, log *slog.Logger) *Readers {
 // far the stream may be read.
 func (s *Readers) serve(r *groups.Replica, body []byte) (response []byte, err error) {
 	var q readRequest
-	if _, err := binary.Decode(body, binary.BigEndian, &q); err != nil {
+	n, err := binary.Decode(body, binary.BigEndian, &q)
+	if err != nil {
 		return nil, err
+	}
+	var keys []message.FilterKey
+	for rest := body[n:]; len(rest) >= 4; rest = rest[4:] {
+		keys = append(keys, message.FilterKey(binary.BigEndian.Uint32(rest)))
 	}
 	if !r.Current() || !s.gate.Marked(r.ID, q.Stream) {
 		return nil, groups.ErrLater
 	}
 	ahead := func(l stored.Lack) bool { return l.Stream == q.Stream && l.To > q.Offset }
 	lost := slices.ContainsFunc(r.State.Files().Nowhere(), ahead) // reading makes the node search again
-	from := s.gate.Reader(r.ID, q.Stream, r.State.Read(q.Stream, q.Offset, q.Since))
+	from := s.gate.Reader(r.ID, q.Stream, r.State.Read(q.Stream, q.Offset, q.Since).Only(keys))
 	defer from.Close()
 	list, err := from.Next(readMessages)
 	switch {
@@ -91,6 +97,10 @@ func (s *Readers) serve(r *groups.Replica, body []byte) (response []byte, err er
 			break
 		}
 		response = binary.AppendUvarint(binary.AppendUvarint(response, m.Offset), uint64(len(m.Record)))
+		if m.Skipped > 0 {
+			response = binary.AppendUvarint(response, m.Skipped)
+			continue
+		}
 		rest := m.Record[min(q.Skip, uint64(len(m.Record))):]
 		if response = append(response, rest[:min(len(rest), readBytes)]...); q.Skip > 0 {
 			break
@@ -156,6 +166,7 @@ type streamReader struct {
 	all     *Readers
 	replica *groups.Replica
 	at      readRequest // the position of the first message after those buffered in ahead
+	keys    []message.FilterKey
 
 	local    session.Reader // nil while another node is read
 	fedIndex uint64         // store.Fed.Index when local was opened; it changes if the replica goes
@@ -171,8 +182,9 @@ type streamReader struct {
 }
 
 // Read implements session.Options.Read.
-func (s *Readers) Read(group, stream, offset uint64, since int64) session.Reader {
-	return &streamReader{all: s, replica: s.groups.Replica(group), at: readRequest{Stream: stream, Offset: offset, Since: since}}
+func (s *Readers) Read(group, stream, offset uint64, since int64, keys []message.FilterKey) session.Reader {
+	at := readRequest{Stream: stream, Offset: offset, Since: since}
+	return &streamReader{all: s, replica: s.groups.Replica(group), at: at, keys: keys}
 }
 
 // Next implements session.Reader.
@@ -215,7 +227,7 @@ func (r *streamReader) choose() {
 	_ = r.closeLocal() // closing read-only files loses nothing
 	id, g := r.replica.ID, r.all.gate
 	if r.fedIndex = r.replica.State.Fed().Index; r.replica.Current() && (r.fedIndex == 0 || g.Marked(id, r.at.Stream)) {
-		r.local = g.Reader(id, r.at.Stream, r.replica.State.Read(r.at.Stream, r.at.Offset, r.at.Since))
+		r.local = g.Reader(id, r.at.Stream, r.replica.State.Read(r.at.Stream, r.at.Offset, r.at.Since).Only(r.keys))
 	}
 	r.all.watch(r, r.local == nil)
 }
@@ -255,6 +267,9 @@ func (r *streamReader) request() (list []message.Numbered, err error) {
 	var partial []byte
 	for q := r.at; ; {
 		body, _ := binary.Append(nil, binary.BigEndian, &q) // it has a fixed size
+		if q.Skip == 0 {                                    // the rest of a record must not be skipped
+			body, _ = binary.Append(body, binary.BigEndian, r.keys)
+		}
 		ctx, cancel := context.WithTimeout(context.Background(), groups.FetchTimeout)
 		rest, err := r.replica.TryFetch(ctx, groups.Request{Kind: kindRead, Index: r.replica.State.Fed().Index, Body: body})
 		cancel()
@@ -268,6 +283,15 @@ func (r *streamReader) request() (list []message.Numbered, err error) {
 			}
 			if q.Skip > 0 && offset != q.Offset { // retention has removed the message meanwhile
 				return nil, groups.ErrLater
+			}
+			if size == 0 {
+				skipped, n := binary.Uvarint(after)
+				if n <= 0 || skipped == 0 {
+					return nil, errReadResponse
+				}
+				list = append(list, message.Numbered{Offset: offset, Skipped: skipped})
+				rest = after[n:]
+				continue
 			}
 			if q.Skip > 0 || size > uint64(len(after)) {
 				if partial = append(partial, after...); uint64(len(partial)) >= size {

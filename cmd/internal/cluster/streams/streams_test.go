@@ -44,12 +44,31 @@ func TestAReaderContinuesAtAnotherReplicaWhereItsOwnStopped(t *testing.T) {
 		for _, n := range c.Nodes {
 			readers = NewReaders(n.Set, n.Gate, n.Log)
 		}
-		r := readers.Read(groupstest.Data, fill(c, "a", "b", "c"), 0, 0).(*streamReader)
+		r := readers.Read(groupstest.Data, fill(c, "a", "b", "c"), 0, 0, nil).(*streamReader)
 		list, err := r.Next(1)
 		wantBodies(t, list, err, "a")
 		list, err = r.request()
 		wantBodies(t, list, err, "b", "c")
 		groupstest.Must(t, r.Close())
+	})
+}
+
+func TestAReplicaSkipsMessagesForTheFilterOfAnotherNode(t *testing.T) {
+	groupstest.Run(t, 3, func(t *testing.T, c *groupstest.Cluster) {
+		var readers *Readers
+		for _, n := range c.Nodes {
+			readers = NewReaders(n.Set, n.Gate, n.Log)
+		}
+		stream := fill(c, "a", "b", "c")
+		request := func(value string) ([]message.Numbered, error) {
+			keys := []message.FilterKey{message.FilterKeyOf([]byte("other")), message.FilterKeyOf([]byte(value))}
+			return readers.Read(groupstest.Data, stream, 1, 0, keys).(*streamReader).request()
+		}
+		list, err := request("")
+		wantBodies(t, list, err, "b", "c")
+		if list, err = request("rare"); len(list) != 1 || list[0].Offset != 2 || list[0].Skipped != 2 {
+			t.Errorf("got %+v, %v", list, err)
+		}
 	})
 }
 

@@ -249,7 +249,42 @@ func TestAPositionPassesFilteredMessagesAndCountsDeletedOnes(t *testing.T) {
 			w.Errorf("the position of the filter is %+v", p)
 		}
 		n.awaitText("/api/queues/%2F/"+streamName, fmt.Sprintf(`"deliver_get":%d,`, got+1))
+		skipWhileRetentionOvertakes(w, n, c)
 	})
+}
+
+// skipWhileRetentionOvertakes lets a filter stall at its first message, while retention deletes some of the later ones. It
+// must count only those, and not the ones that it skips.
+func skipWhileRetentionOvertakes(w *World, n *Node, c scriptedClient) {
+	rare := func(body string) {
+		m := amqp.Publishing{Body: []byte(body), Headers: amqp.Table{"x-stream-filter-value": "rare"}}
+		w.Must("publish", c.Publish("", streamName, false, false, m))
+		time.Sleep(1100 * time.Millisecond)
+	}
+	others := func(count int) {
+		for range count {
+			c.store(streamName, strings.Repeat("x", 1<<20))
+			time.Sleep(1100 * time.Millisecond)
+		}
+	}
+	stalled := c.readAs("stalled", amqp.Table{"x-stream-filter": "rare", "x-stream-offset": "next"})
+	rare("first")
+	d := nextFrom(w, "the first rare message", stalled)
+	const deleted = 2
+	others(deleted)
+	time.Sleep(12 * time.Second)
+	others(2)
+	rare("second")
+	others(1)
+	w.Must("acknowledge", d.Ack(false))
+	d = nextFrom(w, "the second rare message", stalled)
+	if p := n.positionOf("stalled"); string(d.Body) != "second" || p.Missed != deleted || p.Lag != 2 {
+		w.Errorf("with the message %.10q unacknowledged, the position is %+v", d.Body, p)
+	}
+	w.Must("acknowledge", d.Ack(false))
+	if p := n.positionOf("stalled"); p.Missed != deleted || p.Lag != 0 {
+		w.Errorf("at the end, the position is %+v", p)
+	}
 }
 
 func TestAnOperatorMovesAPositionThatARestoreBringsBack(t *testing.T) {
