@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -161,25 +162,30 @@ func TestAFilterSkipsNoMessageWithItsKey(t *testing.T) {
 	}
 }
 
+// addDamaged writes 300 messages, and damages the one at an offset.
+func (r *rig) addDamaged(offset uint64) {
+	var at int64
+	for i := range uint64(300) {
+		r.must(r.set.Flush())
+		if i == offset {
+			at = r.set.Stream(1).last().bytes
+		}
+		r.addValued(i, int64(i), false, "usual", 4000)
+	}
+	r.save()
+	f, err := r.fs.OpenReadWrite(r.set.Stream(1).path(r.set.Stream(1).last()), category)
+	r.must(err)
+	_, err = f.WriteAt([]byte("damage"), at+headBytes+100)
+	r.must(errors.Join(err, f.Sync(), f.Close()))
+}
+
 func TestAFilterWaitsAtDamageThatMayHideItsMessage(t *testing.T) {
 	for _, restarts := range []bool{false, true} {
 		r := newRig(t)
 		r.wanted = func() {}
 		r.crash()
-		const n, damaged = 300, 100
-		var at int64
-		for i := range uint64(n) {
-			if r.must(r.set.Flush()); i == damaged {
-				at = r.set.Stream(1).last().bytes
-			}
-			r.addValued(i, int64(i), false, "usual", 4000)
-		}
-		r.save()
-		f, err := r.fs.OpenReadWrite(r.set.Stream(1).path(r.set.Stream(1).last()), category)
-		r.must(err)
-		_, err = f.WriteAt([]byte("damage"), at+headBytes+100)
-		r.must(err)
-		r.must(f.Sync())
+		const damaged = 100
+		r.addDamaged(damaged)
 		if restarts {
 			r.crash()
 		} else {
@@ -189,6 +195,18 @@ func TestAFilterWaitsAtDamageThatMayHideItsMessage(t *testing.T) {
 			if _, passed := r.sift(r.readerOf("rare", 0, 0)); len(passed) != damaged {
 				t.Errorf("with a restart: %t; the filter passed %d messages, want %d", restarts, len(passed), damaged)
 			}
+		}
+	}
+}
+
+func TestAFilterLearnsNoKeysFromDamage(t *testing.T) {
+	r := newRig(t)
+	r.addDamaged(1)
+	r.crash()
+	for range 2 {
+		x := r.readerOf("rare", 1, 0)
+		if list, err := x.Next(1); !errors.Is(err, ErrDamaged) {
+			t.Errorf("got %d entries, %v", len(list), err)
 		}
 	}
 }
