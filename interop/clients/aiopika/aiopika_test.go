@@ -22,3 +22,9 @@ func client(t *testing.T) programs.Client {
 func TestEveryPartOfTheProtocolWithAioPika(t *testing.T) { client(t).Basics(t, programs.Broker(t)) }
 
 func TestNodeKilledUnderAioPika(t *testing.T) { client(t).Failover(t) }
+
+func TestFastStreamContinuesAtItsPositionAfterARestart(t *testing.T) {
+	const release = "0.7.9"
+	c := programs.Python(t, "faststream-"+release, "faststream[rabbit]=="+release)
+	c.Prints(t, programs.Broker(t), "named_stream", "0 1 2", "3 4 5")
+}
