@@ -523,7 +523,8 @@ func (a *audit) stream(q *queue) {
 		waits := slices.ContainsFunc(s.named[p.Name], func(c *consumer) bool { return c.channel.session.attached() })
 		a.must(p.Offset <= s.Next && !p.gone, "position %s is beyond its stream", p.Name)
 		a.must(p.Active != 0 || !waits, "nobody has the turn at position %s", p.Name)
-		a.must(p.Active == 0 || (p.Until != 0) == (holder == nil || holder.positionName() != p.Name), "the turn at position %s is lost", p.Name)
+		left := holder == nil || holder.positionName() != p.Name
+		a.must(p.Active == 0 || (p.Until != 0) == left, "the turn at position %s is lost", p.Name)
 	}
 	same(a, len(s.lingering), lingering, "lingering turns of stream %s", q.Name)
 	for c := range q.consumers.all() {

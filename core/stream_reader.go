@@ -160,7 +160,7 @@ func (c *consumer) tellReading(cx *context) *Effect {
 		e.Tag = c.queue.stream.number()
 		e.Number = at.Offset
 		e.Request = uint64(at.NotBefore)
-		if active && c.Position == positions.Chosen {
+		if e.Active = active && c.Position == positions.Chosen; e.Active {
 			e.Messages = c.Number
 		}
 		e.Count = cmp.Or(c.Limit, unsettledMax)

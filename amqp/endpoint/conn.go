@@ -213,7 +213,7 @@ func NewConn(nc net.Conn, since time.Time, opts *Options, speak func(*Conn, *Opt
 	c.out.writer = c.write
 	c.out.resting.Store(true)
 	c.log = opts.Logger.With("connection", c.name)
-	c.readers = &Readers{wake: c.out.signal, log: c.log, counts: opts.Streams}
+	c.readers = &Readers{wake: c.out.signal, log: c.log, counts: opts.Streams, startPause: readerStartPause}
 	c.protocol = speak(c, opts)
 	return c
 }

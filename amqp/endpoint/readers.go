@@ -39,9 +39,10 @@ func tagsFrom(stamp uint64) uint64 { return streamTags + stamp%(1<<40)*tagsMilli
 // settle them locally, without the state machine. Settle belongs to the reading goroutine, Report
 // to both, and all other methods to the writing goroutine. A nil *Readers has no consumers.
 type Readers struct {
-	wake func()
-	log  *slog.Logger // may be nil
-	some atomic.Bool  // the connection has had a stream consumer
+	wake       func()
+	log        *slog.Logger  // may be nil
+	some       atomic.Bool   // the connection has had a stream consumer
+	startPause time.Duration // see pause; 0 for none
 	// lineage supplies the unique ids of a stream's messages. It is set only on a bridge's connection,
 	// before its first stream consumer starts.
 	lineage func(stream uint64) (core.Lineage, bool)
@@ -108,8 +109,11 @@ type reader struct {
 	next    uint64 // offset after the last message sent
 	told    uint64 // offset last reported to the state machine
 
-	// returned is the lowest offset that the client has requeued, unless it has since finished a later
-	// message; otherwise it is noneReturned. Libraries requeue their prefetched messages when they stop, and
+	// again reads the stream anew from an offset. It is nil unless the reader gets requeued messages again.
+	again func(offset uint64) session.Reader
+
+	// returned is the lowest offset that the client has requeued, or noneReturned. Without again, a later
+	// acknowledgement resets it. Libraries requeue their prefetched messages when they stop, and
 	// the reader's position must not pass those.
 	returned uint64
 	// uncommitted has the lowest offset that the client has settled in each open transaction.
@@ -186,7 +190,7 @@ func (r *Readers) Change(e *session.Event, s Session, sent uint64, to Taker) {
 		told:     c.Offset,
 		returned: noneReturned,
 	}
-	x.begin(&c)
+	x.begin(e, s)
 	if r.lineage != nil {
 		if l, known := r.lineage(c.Stream); known {
 			x.lineage = &l
@@ -194,6 +198,9 @@ func (r *Readers) Change(e *session.Event, s Session, sent uint64, to Taker) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.startPause > 0 && to == nil {
+		r.pause(x)
+	}
 	r.turns.add(x)
 	r.prepare(cmp.Or(r.protocol, amqpVersion(to != nil)))
 	r.named[readerKey{x.channel, x.name}] = x
@@ -349,7 +356,8 @@ func (r *Readers) due(x *reader) int {
 	r.mu.Lock()
 	limit, stage := min(max(x.credit, 0), room), x.stage // a restored consumer has no credit until it is reopened
 	r.mu.Unlock()
-	if stage != delivering {
+	if stage != delivering || r.awaitsRewind(x) {
+		x.dry()
 		return 0
 	}
 	if limit == 0 && x.to != nil { // the client has room, and has set no prefetch
@@ -417,8 +425,7 @@ func (r *Readers) lend(x *reader, list []message.Numbered) bool {
 // caller must settle queue deliveries too, or 0. A named session may settle a tag of an earlier
 // connection, which has no effect.
 //
-// A requeued message is not sent again to this consumer, but its position stays there, unless the client finishes a later
-// message first.
+// A consumer's position stays at a requeued message. See readers_rewind.go.
 func (r *Readers) Settle(o entry.Outcome, channel uint16, tag uint64, multiple, named bool) (read bool, queues uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -482,7 +489,7 @@ func (r *Readers) settle(c *streamChannel, at int, o entry.Outcome) {
 		x.noteUncommitted(r.settlingIn, c.lent[at].offset)
 		x.news.Settled++
 		x.credit++
-		if x.credit == 1 {
+		if x.credit == 1 || x.mayRewind() {
 			r.turns.add(x)
 		}
 	}
@@ -491,7 +498,7 @@ func (r *Readers) settle(c *streamChannel, at int, o entry.Outcome) {
 func (x *reader) noteOutcome(offset uint64, o entry.Outcome) {
 	if o == entry.Released || o == entry.Modified {
 		x.returned = min(x.returned, offset)
-	} else if offset > x.returned {
+	} else if offset > x.returned && x.again == nil {
 		x.returned = noneReturned
 	}
 }

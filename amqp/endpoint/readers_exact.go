@@ -79,7 +79,7 @@ func (r *Readers) Save(dst []byte, channel uint16, unsent uint64) []byte {
 	numbers := map[*reader]uint64{}
 	for key, x := range r.named {
 		if key.channel == channel {
-			saved.readers = append(saved.readers, savedReader{x.name, x.next})
+			saved.readers = append(saved.readers, savedReader{x.name, min(x.next, x.rewindsTo())})
 			numbers[x] = uint64(len(saved.readers))
 		}
 	}
@@ -113,7 +113,8 @@ func (c *streamChannel) open() []lent {
 
 func (x *savedStreams) add(run savedRun) {
 	if n := len(x.runs); n > 0 {
-		if last := &x.runs[n-1]; last.first+last.count == run.first && last.queues == run.queues && last.reader == run.reader {
+		if last := &x.runs[n-1]; last.first+last.count == run.first && last.queues == run.queues && last.reader == run.reader &&
+			run.offset >= last.offset+last.count {
 			last.count++
 			return
 		}
@@ -181,7 +182,7 @@ func (r *Readers) reopen(e *session.Event, s Session) {
 	x.from = s.Read(startingAt(*e, max(c.Offset, x.next)))
 	x.waits.Store(false)
 	r.mu.Lock()
-	x.begin(&c)
+	x.begin(e, s)
 	x.credit += c.Credit
 	r.noteMoved(x) // the former node may not have reported its last settlements
 	r.mu.Unlock()

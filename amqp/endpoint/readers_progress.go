@@ -1,10 +1,11 @@
 package endpoint
 
 import (
+	"bytes"
 	"slices"
 
-	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/session"
 )
 
 // readerStage says what a reader still does. It only rises.
@@ -18,7 +19,13 @@ const (
 )
 
 // begin takes over what the state machine has said of a reader.
-func (x *reader) begin(c *core.Reading) {
+func (x *reader) begin(e *session.Event, s Session) {
+	c := e.Reading()
+	if c.Rewinds {
+		start := *e
+		start.Record = bytes.Clone(e.Record)
+		x.again = func(offset uint64) session.Reader { return s.Read(startingAt(start, offset)) }
+	}
 	x.stream = c.Queue
 	x.told = c.Offset
 	x.news.Turn, x.news.Queue = c.Turn, uint32(c.Stream)
@@ -87,6 +94,7 @@ func (r *Readers) Discharge(transaction any, committed bool) {
 			if !committed {
 				x.returned = min(x.returned, lowest)
 			}
+			r.turns.add(x)
 		}
 	})
 }
@@ -183,14 +191,16 @@ func (r *Readers) noteMoved(x *reader) {
 // settledUpTo returns the offset of the reader's first message that is not settled, or of the one
 // that comes next. r.mu is held.
 func (r *Readers) settledUpTo(x *reader) uint64 {
-	if x.batches.Len() == 0 {
-		return x.next
+	lowest, c := x.next, r.channels[x.channel]
+	for e := x.batches.Front(); e != nil; e = e.Next() {
+		b := e.Value.(*batch)
+		at := c.find(b.first)
+		for c.lent[at].to != b {
+			at++
+		}
+		if lowest = min(lowest, c.lent[at].offset); x.again == nil { // only a rewind across a resume puts a lower one later
+			break
+		}
 	}
-	b := x.batches.Front().Value.(*batch)
-	c := r.channels[x.channel]
-	at := c.find(b.first)
-	for c.lent[at].to != b {
-		at++
-	}
-	return c.lent[at].offset
+	return lowest
 }

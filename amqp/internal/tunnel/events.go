@@ -102,7 +102,7 @@ func eventOf(e *session.Event, channel uint16, x *exact.Event) bool {
 func readingOf(channel uint16, x *exact.Event) session.Event {
 	e := session.Event{
 		Kind: core.EffectReading, Channel: channel, Tag: uint64(channel), Incarnation: x.Tag, Count: x.Count,
-		Name: frontend.LinkTag, Text: x.Text, NoAck: x.NoAck, Resent: x.Resent,
+		Name: frontend.LinkTag, Text: x.Text, NoAck: x.NoAck, Resent: x.Resent, Active: x.Active,
 	}
 	e.Number = x.Number
 	return e

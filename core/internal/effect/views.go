@@ -49,11 +49,12 @@ type Reading struct {
 	Stamp     int64  // Unix ms at which the consumer started
 	Queue     string // the stream's name
 	Turn      uint32 // for entry.ReaderNote; 0 unless the consumer has the turn at a position that it has named
+	Rewinds   bool   // it has such a turn, and gets requeued messages again; a tunnel carries only this
 }
 
 // Reading returns the fields of an EffectReading under descriptive names.
 func (e *Effect) Reading() Reading {
 	return Reading{Channel: e.Channel, Consumer: e.Name, Ended: e.Count == 0, Stream: e.Tag,
 		Offset: e.Number, NotBefore: int64(e.Request), Credit: int(e.Count), NoAck: e.NoAck,
-		Arguments: e.Record, Stamp: int64(e.Incarnation), Queue: e.Text, Turn: e.Messages}
+		Arguments: e.Record, Stamp: int64(e.Incarnation), Queue: e.Text, Turn: e.Messages, Rewinds: e.Active}
 }

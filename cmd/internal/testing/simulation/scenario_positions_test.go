@@ -314,3 +314,26 @@ func TestAnOperatorMovesAPositionThatARestoreBringsBack(t *testing.T) {
 		}
 	})
 }
+
+func TestANamedReaderGetsARequeuedMessageAgain(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		n := startSiteOfGroups(w, 1, 1).contact()
+		c := n.openClient("")
+		c.declare("stream", streamName)
+		for _, body := range []string{"a", "b", "c"} {
+			c.store(streamName, body)
+		}
+		deliveries, got := c.readAs("careful", nil), ""
+		for range 5 {
+			d := nextFrom(w, "a message", deliveries)
+			if got += string(d.Body); got == "ab" {
+				w.Must("requeue", d.Reject(true))
+			} else {
+				w.Must("acknowledge", d.Ack(false))
+			}
+		}
+		if p := n.positionOf("careful"); got != "abcbc" || p.Lag != 0 {
+			w.Errorf("the reader gets %s, and its position is %+v", got, p)
+		}
+	})
+}
