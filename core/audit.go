@@ -523,8 +523,9 @@ func (a *audit) stream(q *queue) {
 		waits := slices.ContainsFunc(s.named[p.Name], func(c *consumer) bool { return c.channel.session.attached() })
 		a.must(p.Offset <= s.Next && !p.gone, "position %s is beyond its stream", p.Name)
 		a.must(p.Active != 0 || !waits, "nobody has the turn at position %s", p.Name)
+		arriving := q.vhost.Phase == entry.CopyArriving || q.vhost.Phase == entry.CopyDiscarded // the holder may not have arrived
 		left := holder == nil || holder.positionName() != p.Name
-		a.must(p.Active == 0 || (p.Until != 0) == left, "the turn at position %s is lost", p.Name)
+		a.must(p.Active == 0 || (arriving && holder == nil) || (p.Until != 0) == left, "the turn at position %s is lost", p.Name)
 	}
 	same(a, len(s.lingering), lingering, "lingering turns of stream %s", q.Name)
 	for c := range q.consumers.all() {

@@ -467,7 +467,7 @@ func (m *Machine) applyQos(x *entry.Qos, answered bool) {
 func (h *channel) confirm(cx *context, kind EffectKind, queue string) (begun *Effect) {
 	s := h.session
 	if h.Confirm {
-		s.counters().answered(kind)
+		s.counters().CountAnswer(kind == EffectNacked)
 		if s.exact() {
 			return h.confirmExact(cx, kind, queue)
 		}

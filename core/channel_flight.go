@@ -47,7 +47,7 @@ func (m *Machine) fly(h *channel, q *queue, c *consumer, r ready.Ref, noAck bool
 func (m *Machine) assign(q *queue, c *consumer, r ready.Ref) (tag uint64) {
 	h := c.channel
 	tag = m.fly(h, q, c, r, c.NoAck)
-	h.session.counters().of(q).delivered(&q.counters, c.NoAck, q.vhost.redelivered(&r))
+	countersOfKind(h.session.counters(), q).CountDelivery(&q.counters, c.NoAck, q.vhost.redelivered(&r))
 	m.tries(q, r.Number)
 	h.Served = c.Number
 	h.give()

@@ -150,7 +150,7 @@ func (m *Machine) applyGet(x *entry.Get) {
 	some := !m.pausesGet(h.session, q) && !q.Paused && m.hasMessageFor(h, q)
 	q.wait(&m.context) // the messages after the expired ones may now be deliverable
 	if !some {
-		h.session.counters().of(q).GotEmpty++
+		countersOfKind(h.session.counters(), q).GotEmpty++
 		q.counters.GotEmpty++
 		if e := h.session.emit(&m.context, EffectGetEmpty, h.Number); e != nil {
 			e.Command = entry.KindGet
@@ -166,7 +166,7 @@ func (m *Machine) applyGet(x *entry.Get) {
 }
 
 func (m *Machine) got(h *channel, q *queue, tag uint64, r *ready.Ref, noAck bool) {
-	h.session.counters().of(q).got(&q.counters, noAck, q.vhost.redelivered(r))
+	countersOfKind(h.session.counters(), q).CountGet(&q.counters, noAck, q.vhost.redelivered(r))
 	m.tries(q, r.Number)
 	if e := h.session.emit(&m.context, EffectGot, h.Number); e != nil {
 		e.Command, e.Tag, e.NoAck, e.Messages = entry.KindGet, tag, noAck, uint32(q.ready.Len())

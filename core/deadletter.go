@@ -63,7 +63,7 @@ func (m *Machine) noteDeath(q *queue, r *ready.Ref, why annotation.Reason) {
 	case annotation.DeliveryLimit:
 		q.vhost.ends(&m.context, StepDropped, r, q.ID, FaultDeliveryLimit)
 	}
-	q.vhost.deadLettered.count(q, why)
+	countDeadLettered(&q.vhost.deadLettered, q, why)
 }
 
 func (q *queue) letterOf(cx *context, r *ready.Ref, why annotation.Reason) delayedRow {
@@ -226,7 +226,7 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotation.Data) 
 
 // deliverLetter enters a dead letter into its queues. meta has only its keys.
 func (m *Machine) deliverLetter(v *vhost, x *delayedRow, p *annotation.Data, routes []uint32, meta messageMeta) {
-	v.deadLettered.of(v.queue[x.Queue], annotation.Reason(x.Reason)).Arrived++
+	deadLetteredOf(&v.deadLettered, v.queue[x.Queue], annotation.Reason(x.Reason)).Arrived++
 	v.freshen(&m.context)
 	v.Messages++
 	m.touch(v)

@@ -52,32 +52,32 @@
 //	budget       the costs of work in steps, the limits for a command, and a vhost's share
 //	               Owns: Work. Writes: machine.
 //	channel      opening and closing channels, replies, refusals, confirms, basic.qos; deliveries in flight (_flight)
-//	               Owns: channel. Writes: consume, counters, machine, row, session.
+//	               Owns: channel. Writes: consume, machine, row, session.
 //	consume      consumers, cancels, basic.get, deliveries, credit, single active consumers, acknowledgement timeouts
-//	               Owns: consumer. Writes: channel, counters, machine, row, teardown.
+//	               Owns: consumer. Writes: channel, machine, queue, row, teardown.
 //	context      the context, and the recording of changed rows
 //	               Owns: context. Writes: row.
 //	counters     statistics, which are not replicated; the code that causes an event counts it
-//	               Owns: Counters, Traffic. Writes: session.
+//	               Writes: session.
 //	deadletter   dead-lettering; letters that wait for their record or a route (_pending)
-//	               Owns: letterRow. Writes: counters, delayed, machine, queue, vhost.
+//	               Owns: letterRow. Writes: delayed, machine, queue, vhost.
 //	deferred     commands that wait for their vhost's turn
 //	               Owns: deferredCommand. Writes: budget, context, machine, row, timers, tx.
 //	delayed      messages that wait for a delay, a retry or a delivery time
 //	               Owns: delayed. Writes: annotations, deadletter, machine, queue, row, vhost.
 //	duplicates   exchanges and queues that deduplicate by a header
-//	               Owns: keyCache, storedKey. Writes: budget, counters, deadletter, machine, publish, row, tx.
+//	               Owns: keyCache, storedKey. Writes: budget, deadletter, machine, publish, row, tx.
 //	effect       the output of Apply; its encoding (_codec) for nodes without a replica (_feed)
 //	               Writes: node.
 //	exact        exact sessions, which a sidecar resumes: transcripts, leases, repeated commands
-//	               Owns: transcript, page. Writes: channel, consume, counters, machine, query, row, session, tx.
+//	               Owns: transcript, page. Writes: channel, consume, machine, query, row, session, tx.
 //	exchange     declaring and deleting exchanges; the built-in ones (_builtin); hashing exchanges
 //	               Owns: exchange. Writes: binding, duplicates, queue, row.
 //	exported     the names from internal packages that core's API includes
 //	fingerprint  the hash of the state, the list of all rows, and the end of an entry
 //	               Owns: Machine.dirty. Writes: context, machine, row, tx.
 //	fragment     vhosts that span several groups: what they refuse, and the copying of their topology
-//	               Owns: fragmentRow, standIn. Writes: budget, counters, deferred, machine, session.
+//	               Owns: fragmentRow, standIn. Writes: budget, deferred, machine, session.
 //	groups       message groups: order by key among competing consumers
 //	               Owns: groupsRow. Writes: machine, queue.
 //	header       the group's header row and this cluster's local row, whose fields belong to their features
@@ -98,29 +98,29 @@
 //	policy       storing and matching (_match) policies; deriving the settings of a queue or exchange
 //	               Owns: policy, queue.set. Writes: budget, deferred, queue, row, vhost.
 //	publish      the path of a published message, from its command to its confirm or return
-//	               Owns: publication. Writes: budget, counters, exchange, queue, teardown, vhost.
+//	               Owns: publication. Writes: budget, exchange, queue, teardown, vhost.
 //	pull         moving messages between the fragments of a vhost
 //	               Owns: pulls. Writes: annotations, budget, delayed, row, trace, vhost.
 //	query        a View's listings and their types; previews for early answers
-//	               Writes: channel, counters, publish, session.
+//	               Writes: channel, publish, session.
 //	queue        declaring, deleting, purging and pausing queues; moves; ready messages (_ready); TTLs and length limits (_expiry)
-//	               Owns: queue. Writes: channel, counters, duplicates, machine, observe, row, session, settle, vhost.
+//	               Owns: queue. Writes: channel, duplicates, machine, observe, row, session, settle, vhost.
 //	relocate     moving a vhost to other groups: the export and import of all its rows
 //	               Owns: copyRow. Writes: binding, channel, consume, delayed, exact, exchange, machine, node, policy, publish, pull,
-//	               queue, repair, row, session, sidetable, trace, tx, vhost.
+//	               queue, repair, row, session, sidetable, stream, trace, tx, vhost.
 //	repair       an operator's commands for single messages
 //	               Owns: sessionTally. Writes: delayed.
 //	restore      reading one vhost out of a backup (_salvage), and rebuilding it
-//	               Owns: restoredBacklog. Writes: machine, relocate, session, stream, vhost.
+//	               Owns: restoredBacklog. Writes: machine, relocate, session, vhost.
 //	route        routing by selectors, CC keys and properties
 //	               Writes: publish.
 //	row          table numbers, checkpoints (_checkpoint) and loading (_load)
 //	               Owns: meta, series. Writes: binding, budget, channel, fingerprint, machine, node, queue, session, tx.
 //	session      sessions: attach, end, resume, takeover, limits, deduplication of publishes
-//	               Owns: session, window, publisher. Writes: budget, channel, consume, counters, exact, machine, query, row, teardown,
+//	               Owns: session, window, publisher. Writes: budget, channel, consume, exact, machine, query, queue, row, teardown,
 //	               timers.
 //	settle       acknowledgements, rejects, requeues, counts of failures and delivery limits
-//	               Owns: loop, releases. Writes: annotations, channel, counters, machine, tx, vhost.
+//	               Owns: loop, releases. Writes: annotations, channel, machine, queue, tx, vhost.
 //	sidetable    optional per-message rows, and the parts of large bodies
 //	               Owns: sideRow, content. Writes: row.
 //	stream       streams, their segments and retention, their consumers (_reader), and their positions
@@ -138,8 +138,7 @@
 //	trace        message tracing
 //	               Owns: traced. Writes: row.
 //	tx           transactions
-//	               Owns: pending, settled. Writes: budget, channel, consume, counters, delayed, exact, machine, publish, query, session,
-//	               vhost.
+//	               Owns: pending, settled. Writes: budget, channel, consume, delayed, exact, machine, publish, query, session, vhost.
 //	usage        the bytes and the memory of a vhost or queue
 //	vhost        creating and deleting this group's vhosts, their limits and parameters
 //	               Owns: vhost, vhostParameter. Writes: fragment, machine, row.

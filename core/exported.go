@@ -2,9 +2,11 @@ package core
 
 import (
 	"github.com/understudy-mq/understudy/core/internal/annotation"
+	"github.com/understudy-mq/understudy/core/internal/counters"
 	"github.com/understudy-mq/understudy/core/internal/policies"
 	"github.com/understudy-mq/understudy/core/internal/restoreplan"
 	"github.com/understudy-mq/understudy/core/internal/settings"
+	"github.com/understudy-mq/understudy/core/internal/streamcopy"
 	"github.com/understudy-mq/understudy/core/internal/system"
 )
 
@@ -15,6 +17,18 @@ type (
 	Sampling      = policies.Sampling    // which messages are traced
 	SessionPolicy = policies.Session     // the session settings that policies give a connection
 	Death         = annotation.Death     // an entry of x-death
+
+	Counters         = counters.Counters
+	QueueCounters    = counters.QueueCounters
+	ExchangeCounters = counters.ExchangeCounters
+	Buried           = counters.DeadLettered
+	DeadLetters      = counters.DeadLetters
+	Traffic          = counters.Traffic
+	QueueKind        = counters.QueueKind
+
+	StreamNext    = streamcopy.End
+	StreamSegment = streamcopy.Segment
+	StreamPart    = streamcopy.Part
 
 	Salvage       = restoreplan.Plan
 	SalvageCounts = restoreplan.Counts
@@ -33,6 +47,16 @@ const (
 	ConfirmBounded = policies.ConfirmBounded
 	ConfirmSync    = policies.ConfirmSync
 
+	QueueClassic        = counters.QueueClassic
+	QueueQuorum         = counters.QueueQuorum
+	QueueStream         = counters.QueueStream
+	QueueReplies        = counters.QueueReplies
+	QueueKinds          = counters.QueueKinds
+	StrategyDisabled    = counters.StrategyDisabled
+	StrategyAtMostOnce  = counters.StrategyLossy
+	StrategyAtLeastOnce = counters.StrategyLossless
+	Strategies          = counters.Strategies
+
 	ArgumentNoLocal      = settings.ArgumentNoLocal
 	ArgumentPresettled   = settings.ArgumentPresettled
 	DefaultDeliveryLimit = settings.DefaultDeliveryLimit
@@ -43,6 +67,12 @@ const (
 	ParameterAudit     = system.ParameterAudit
 	ParameterTracing   = system.ParameterTracing
 )
+
+// SizeBounds are the upper bounds of the buckets of Counters.Sizes, in bytes.
+var SizeBounds = counters.SizeBounds
+
+// Risen returns a counter's increase, or its current value if it was reset in between.
+func Risen(now, earlier uint64) uint64 { return counters.Risen(now, earlier) }
 
 // ParseSampling parses "follow", "off", or a fraction such as 0.01.
 func ParseSampling(text string) (s Sampling, ok bool) { return policies.ParseSampling(text) }

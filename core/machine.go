@@ -401,6 +401,9 @@ func (m *Machine) applyNext(b []byte) (rest []byte, err error) {
 		m.applySubscriberOpen(x, m.locOf(rest, len(x.Will)))
 	case *entry.CopyContent:
 		m.applyCopyContent(x, m.locOf(rest, len(x.Content)))
+	case *entry.CopyState:
+		m.steps += stepsDecode + stepsByte*min(len(b)-len(rest), argumentsMax)
+		m.applyCopyState(x, m.locOf(rest, len(x.State)))
 	case *entry.RestorePart:
 		m.applyRestorePart(x, m.locOf(rest, len(x.Items)))
 	case *entry.PullPart:
@@ -532,8 +535,6 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyRefuse(x)
 	case *entry.CopyStep:
 		m.applyCopyStep(x)
-	case *entry.CopyState:
-		m.applyCopyState(x)
 	case *entry.SessionClose:
 		m.applySessionClose(x)
 	case *entry.SessionHandOver:

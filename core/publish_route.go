@@ -143,7 +143,7 @@ func (p *publication) parseHeaders() message.Table {
 func countPublish(h *channel, p *publication) {
 	h.publishes = true
 	c := h.session.counters()
-	c.published(p.record.BodySize)
+	c.CountPublish(p.record.BodySize)
 	x := &h.session.vhost.defaultExchange
 	if len(p.record.Exchange) > 0 {
 		x = &h.session.vhost.lastExchange.counters

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"strconv"
 
 	"github.com/understudy-mq/understudy/core/internal/lineage"
@@ -20,7 +21,7 @@ func (m *View) Lineage(vhost string, stream uint64) (Lineage, bool) {
 	if v == nil {
 		return Lineage{}, false
 	}
-	l := Lineage{Name: v.ID + "/" + strconv.FormatUint(stream, 36), Next: v.Messages + 1}
+	l := Lineage{Name: v.ID + "/0", Next: v.Messages + 1}
 	l.Present, l.Previous = m.link.Generation, m.link.SourceGeneration
 	if v.pulls != nil {
 		l.NextPulled = v.pulls.Pulled + 1
@@ -32,6 +33,7 @@ func (m *View) Lineage(vhost string, stream uint64) (Lineage, bool) {
 	if q == nil || q.stream == nil {
 		return Lineage{}, false
 	}
+	l.Name = v.ID + "/" + strconv.FormatUint(uint64(cmp.Or(q.stream.Home, v.Vhost))<<32|uint64(q.ID), 36)
 	l.Next = q.stream.Next
 	l.Continued = q.stream.Continued
 	return l, true

@@ -290,6 +290,11 @@ func (v *vhost) addQueue(row queueRow, policies chosen) *queue {
 		q.openStream()
 	}
 	v.queues.add(q)
+	v.indexQueue(q)
+	return q
+}
+
+func (v *vhost) indexQueue(q *queue) {
 	v.overstays.replace(0, q.slack().Overstay)
 	v.queue[q.ID] = q
 	v.queueByName[q.Name] = q
@@ -298,7 +303,6 @@ func (v *vhost) addQueue(row queueRow, policies chosen) *queue {
 	if isReplies(q.Name) {
 		v.replies++
 	}
-	return q
 }
 
 // counts reports whether clients see how many deliveries of a message have failed.

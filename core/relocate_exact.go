@@ -3,6 +3,7 @@ package core
 import (
 	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // This file exports and imports the state that only the exact sessions of a moving vhost have.
@@ -44,13 +45,31 @@ func (e *exporter) pages() bool {
 func (in *importer) page() {
 	p := &page{}
 	s := in.owned(p)
-	if _, ok := p.appendEffects(nil); !in.need(ok && s != nil && s.exact()) || !in.locate(p.Contents) {
+	effects, ok := p.appendEffects(nil)
+	if !in.need(ok && s != nil && s.exact()) || !in.locate(p.Contents) {
 		return
+	}
+	if in.m.has(feature.StreamPositions) {
+		p.renumberStreams(effects, in.v.Vhost)
 	}
 	p.Session = s.ID
 	s.transcript.addPage(p)
 	in.m.live.AddParts(p.Contents)
 	in.m.touch(p)
+}
+
+// renumberStreams encodes a page's effects again with this group's numbers of streams. A resumed reader would otherwise
+// begin with a stream of another vhost.
+func (p *page) renumberStreams(effects []Effect, vhost uint32) {
+	var renumbered page
+	for i := range effects {
+		e := &effects[i]
+		if e.Kind == EffectReading && e.Tag != 0 {
+			e.Tag = uint64(vhost)<<32 | uint64(uint32(e.Tag))
+		}
+		renumbered.add(e)
+	}
+	p.Effects = renumbered.Effects
 }
 
 // eachExactChannel is eachSession for the channels of exact sessions.

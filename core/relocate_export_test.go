@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/codec"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/internal/streamcopy"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/testing/golden"
@@ -128,6 +130,28 @@ func (d *description) object(o object) {
 		x.flight.Each(func(tag uint64, r *ledger.Record) {
 			d.add(d.name(x.Session), x.Number, tag, r.Queue, r.Consumer, d.message(r.Ref))
 		})
+	case *page:
+		moved := *x
+		effects, _ := x.appendEffects(nil)
+		for _, e := range effects {
+			if e.Kind == EffectReading && e.Tag != 0 {
+				d.add("a reader's stream is in its own vhost", e.Tag>>32 == uint64(d.v.Vhost))
+			}
+		}
+		moved.renumberStreams(effects, 0)
+		d.add(encoded(&moved))
+	case *streamState:
+		if x.queue.set.MaxAge == none { // retention continues in a paused vhost
+			row := x.streamRow
+			row.Home = cmp.Or(row.Home, row.Vhost)
+			d.add(encoded(&row), x.bytes, x.count)
+		}
+	case *closedSegment:
+		if d.v.queue[x.Queue].set.MaxAge == none { // the tests' messages have no true stamps
+			d.add("*core.closedSegment", x.Queue, x.First, x.Next, x.Bytes)
+		}
+	case *position:
+		d.add("*core.position", x.Queue, x.Name, x.Place, x.Missed, x.Reader) // the turn of a cancelled reader ends in a paused vhost too
 	case *storedKey:
 		if x.cache.size > 0 && (x.Number != 0 || x.Expires == 0) { // Ticks free the others in a paused vhost too
 			d.add(encoded(x))
@@ -165,6 +189,13 @@ func TestExcerptsLookAsTheirFormatSays(t *testing.T) {
 	fmt.Fprintf(&now, "section 0 %x\n", older.Buf)
 	m.header.Level = level
 	for number, s := range sections {
+		if number == 4 { // before streams could move, the row of their queue stood alone
+			m.header.Level = uint64(feature.StreamPositions) - 1
+			older = &exporter{Coder: codec.Coder{Encoding: true}, m: &m.View, v: m.vhosts[0], at: &entry.CopyCursor{Section: 4}}
+			older.queues()
+			fmt.Fprintf(&now, "section 4 %x\n", older.Buf)
+			m.header.Level = level
+		}
 		e := &exporter{Coder: codec.Coder{Encoding: true}, m: &m.View, v: m.vhosts[0], at: &entry.CopyCursor{Section: uint8(number)}}
 		e.Move = 1
 		s.export(e)
@@ -179,5 +210,9 @@ func TestExcerptsLookAsTheirFormatSays(t *testing.T) {
 	kept.Encoding = true
 	(&keptPart{300, []message.Part{{Loc: 301, Size: 302}}}).code(&kept)
 	fmt.Fprintf(&now, "a kept piece %x\n", kept.Buf)
+	part := StreamPart{Staged: 1, Queue: 2, Gone: true, Floor: 3, First: 4, Bytes: 5, Messages: []streamcopy.Message{
+		{Offset: 6, Stamp: 7, Pieces: []message.Part{{Loc: 8, Size: 9}}, Content: []byte("record")},
+	}}
+	fmt.Fprintf(&now, "a part of a stream %x\n", part.State())
 	golden.Check(t, "testdata/excerpts.golden", now.String())
 }

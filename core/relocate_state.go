@@ -7,6 +7,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/streamcopy"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
@@ -49,11 +50,17 @@ var sections = [...]section{
 	{(*exporter).pages, (*importer).page},
 	{(*exporter).uncommitted, (*importer).uncommitted},
 	{(*exporter).keptParts, (*importer).keptPart},
+	streamcopy.Section: {(*exporter).elsewhere, (*importer).streamPart},
+	sectionOfPositions: {(*exporter).elsewhere, (*importer).position},
 }
+
+// elsewhere is the export of items that do not travel in a section of their own.
+func (*exporter) elsewhere() bool { return true }
 
 const (
 	sectionsOfTopology = 6  // the sections that every fragment gets
 	sectionOfContents  = 12 // the first section that refers to message contents
+	sectionOfPositions = 26
 	sectionBroken      = math.MaxUint8 - 1
 	sectionEnd         = math.MaxUint8
 )
@@ -198,16 +205,17 @@ func (e *exporter) eachSession(export func(*session) (done bool)) bool {
 // importer adds exported objects to the new copy of a moving vhost. It adds nothing after an error.
 type importer struct {
 	codec.Coder
-	m *Machine
-	v *vhost
+	m   *Machine
+	v   *vhost
+	end message.Loc // the location in the log at which the excerpt ends
 }
 
-func (m *Machine) applyCopyState(x *entry.CopyState) {
+func (m *Machine) applyCopyState(x *entry.CopyState, loc message.Loc) {
 	v := m.copyBy(x.CopyKey)
 	if v == nil || v.Phase != entry.CopyArriving || v.Imported != x.From {
 		return
 	}
-	in := &importer{codec.Coder{Buf: x.State}, m, v}
+	in := &importer{codec.Coder{Buf: x.State}, m, v, loc + message.Loc(len(x.State))}
 	for len(in.Buf) > 0 {
 		var number uint8
 		in.U8(&number)
@@ -215,6 +223,7 @@ func (m *Machine) applyCopyState(x *entry.CopyState) {
 			sections[number].add(in)
 		}
 	}
+	in.need(x.To.Section != sectionEnd || !v.queues.has((*queue).awaitsRow))
 	v.Imported = x.To
 	m.touch(v)
 	if in.Err != nil {

@@ -1,6 +1,7 @@
 package core_test
 
 import (
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -50,6 +51,28 @@ func (r *relocation) contents(x *core.Excerpt) (commands []entry.Command) {
 	return commands
 }
 
+// streamPart returns the command that makes a stream of the new copy more like its origin, if one is needed.
+func (r *relocation) streamPart() []entry.Command {
+	if r.progress().Imported != (entry.CopyCursor{}) {
+		return nil
+	}
+	for _, end := range append(r.to.Machine.StreamEnds(r.target()), r.from.Machine.StreamEnds(r.origin)...) {
+		have := r.to.Machine.StreamSegment(r.target(), core.StreamNext{Queue: end.Queue, Next: math.MaxUint64})
+		next := r.from.Machine.StreamSegment(r.origin, core.StreamNext{Queue: end.Queue, Next: have.Next})
+		if have.Stream != 0 && next.Stream != 0 && have.Next == next.Next {
+			continue
+		}
+		part := core.StreamPart{
+			Staged: have.Staged, Queue: end.Queue, Gone: next.Stream == 0, Floor: next.Floor, First: next.First, Bytes: next.Bytes,
+		}
+		for offset := max(have.Next, next.First); offset < next.Next; offset++ {
+			_, _ = part.Add(message.Numbered{Offset: offset, Record: coretest.Record("", "s", nil, "body")}, 1)
+		}
+		return []entry.Command{&entry.CopyState{CopyKey: r.target(), State: part.State()}}
+	}
+	return nil
+}
+
 // next returns the commands that import the next excerpt, or none while the origin is still
 // changing.
 func (r *relocation) next() (commands []entry.Command, obstacle string) {
@@ -59,6 +82,9 @@ func (r *relocation) next() (commands []entry.Command, obstacle string) {
 	})
 	if !x.Found || x.Obstacle != "" {
 		return nil, x.Obstacle
+	}
+	if part := r.streamPart(); part != nil {
+		return part, ""
 	}
 	return append(r.contents(&x), &entry.CopyState{CopyKey: r.target(), From: at.Imported, To: x.Next, State: x.State}), ""
 }
@@ -101,7 +127,7 @@ func TestAMovedVhostEqualsItsOrigin(t *testing.T) {
 		}
 		changePlaces(x.d)
 	})
-	for kind := range strings.FieldsSeq("queueRow consumerRow delayedRow channel publisher binding policy annotations content") {
+	for kind := range strings.FieldsSeq("queueRow consumerRow delayedRow channel publisher binding policy annotations content streamRow closedSegment position") {
 		if relocations.Operations() >= 4000 && compared["[*core."+kind] == 0 {
 			t.Errorf("no move had a %s", kind)
 		}
@@ -110,10 +136,14 @@ func TestAMovedVhostEqualsItsOrigin(t *testing.T) {
 
 // relocate makes one move, and returns the lines that it has compared.
 func (x *storm) relocate(r *relocation) []string {
-	x.deleteStreams()
+	x.changeStreams()
 	x.control(r.step(r.target(), entry.CopyArriving))
 	early := x.d.Machine.Excerpt(core.ExcerptRequest{CopyKey: r.origin, Scope: core.ExcerptContents})
 	x.control(append(r.contents(&early), r.step(r.origin, entry.CopyDraining))...)
+	for x.coin(2) {
+		x.control(append(r.streamPart(), &entry.Tick{})...)
+		x.changeStreams()
+	}
 	x.step()
 	x.control(r.step(r.origin, entry.CopyClosing))
 	x.step()
@@ -153,15 +183,24 @@ func without(lines, others []string) string {
 	return strings.Join(slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return slices.Contains(others, line) }), "\n")
 }
 
-func (x *storm) deleteStreams() {
+// changeStreams fills, reads, truncates or deletes one of three streams.
+func (x *storm) changeStreams() {
+	name := pick(x, "stream 1", "stream 2", "stream 3")
+	arguments := message.Table{{Key: "x-queue-type", Value: "stream"}, {Key: "x-stream-max-segment-size-bytes", Value: int32(1)}}
 	x.entry(1, &entry.Attach{Vhost: "/", User: "u"})
 	own := entry.Ref{Session: x.d.LastSession, Epoch: 1, Channel: 9}
-	x.entry(1, &entry.ChannelOpen{Ref: own})
-	for _, q := range coretest.Queues(&x.d.Machine.View, "/") {
-		if q.Stream != nil {
-			x.entry(1, &entry.QueueDelete{Ref: own, Name: q.Name})
-		}
+	x.entry(1, &entry.ChannelOpen{Ref: own},
+		&entry.QueueDeclare{Ref: own, Name: name, Durable: true, Arguments: message.AppendTable(nil, arguments)})
+	for range x.one(5) {
+		body := strings.Repeat("x", pick(x, 1, 1, 130<<10)) // a large one fills its segment
+		x.entry(1, &entry.Publish{Ref: own, Record: coretest.Record("", name, nil, body)})
 	}
+	_, offset := x.d.Machine.StreamPlace("/", name, x.one(4))
+	x.entry(1, pick[entry.Command](x,
+		&entry.PositionSet{Ref: own, Stream: name, Name: x.fresh("reader"), Offset: offset},
+		&entry.StreamTruncate{Ref: own, Name: name, Before: offset},
+		&entry.StreamTruncate{Ref: own, Name: name, Before: offset},
+		&entry.QueueDelete{Ref: own, Name: name}))
 }
 
 // The other group has a session with the id that the moved one had.

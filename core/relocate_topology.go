@@ -103,23 +103,38 @@ func (in *importer) exchange() {
 
 func (e *exporter) queues() bool {
 	return e.eachQueue(func(q *queue) bool {
-		e.refuseInFragments("queue", q.Name, &entry.Consume{Exclusive: q.exclusive != nil})
-		e.refuseInFragments("queue", q.Name, &entry.QueueDeclare{
-			Name: q.Name, Exclusive: q.Owner != 0, AutoDelete: q.AutoDelete, Generated: q.Generated, Arguments: q.Arguments,
-		})
-		if q.grouped() && e.Fragmented {
-			e.Obstacle = "queue '" + q.Name + "' has message groups, which a fragmented vhost does not support"
+		if e.at.Part == 0 {
+			e.queue(q)
 		}
-		if q.stream != nil {
-			e.Obstacle = "queue '" + q.Name + "' is a stream, and streams stay in their group"
+		if q.stream == nil {
+			return true
 		}
-		row := q.queueRow
-		row.reserveRow = reserveRow{} // a reserve concerns only this group's log
-		e.object(&row)
-		e.sessionKey(e.m.session[q.Owner])
-		e.sessionKey(e.m.session[q.Maker])
-		return true
+		e.at.Part = 1
+		return byIndex(e, q.stream.positions, &e.at.Item, e.position)
 	})
+}
+
+func (e *exporter) queue(q *queue) {
+	e.refuseInFragments("queue", q.Name, &entry.Consume{Exclusive: q.exclusive != nil})
+	e.refuseInFragments("queue", q.Name, &entry.QueueDeclare{
+		Name: q.Name, Exclusive: q.Owner != 0, AutoDelete: q.AutoDelete, Generated: q.Generated, Arguments: q.Arguments,
+	})
+	switch {
+	case q.grouped() && e.Fragmented:
+		e.Obstacle = "queue '" + q.Name + "' has message groups, which a fragmented vhost does not support"
+	case q.stream != nil && e.Fragmented:
+		e.Obstacle = "queue '" + q.Name + "' is a stream, which a fragmented vhost does not support"
+	case q.stream != nil && !e.m.has(feature.StreamPositions):
+		e.Obstacle = "queue '" + q.Name + "' is a stream, which can move only after understudy upgrade finish"
+	}
+	row := q.queueRow
+	row.reserveRow = reserveRow{} // a reserve concerns only this group's log
+	e.object(&row)
+	e.sessionKey(e.m.session[q.Owner])
+	e.sessionKey(e.m.session[q.Maker])
+	if q.stream != nil && e.Obstacle == "" {
+		e.stream(q.stream)
+	}
 }
 
 func (in *importer) queue() {
@@ -138,7 +153,11 @@ func (in *importer) queue() {
 	if v.fragmented() {
 		row.Used = 0 // unused transient queues do not expire in a fragment
 	}
-	q := v.addQueue(row, v.chosenBefore(subject{}, row.chosenRow, false))
+	q := in.addQueue(row)
+	if q.stream != nil {
+		in.m.touch(q.stream)
+		in.stream(q.stream)
+	}
 	if owner != nil {
 		q.Owner = owner.ID
 		owner.exclusive = append(owner.exclusive, q)

@@ -232,13 +232,8 @@ func (r *restorer) segment(x *restoreplan.Item) error {
 	if x.Offset < s.Next || x.Offset > math.MaxInt64 || x.Bytes > 2*settings.SegmentBytesMax {
 		return errOffset(s, x.Offset)
 	}
-	if s.Next > s.First {
-		s.closeSegment(&r.m.context)
-	}
-	s.shrink(s.Bytes)
-	s.grow(x.Bytes)
-	s.segment = segment{First: x.Offset, Bytes: x.Bytes}
-	s.Next = x.Offset
+	s.beginSegment(&r.m.context, x.Offset)
+	s.resize(&s.segment, x.Bytes)
 	r.m.steps += stepsObject
 	r.m.touch(s)
 	return nil
@@ -273,7 +268,6 @@ func (r *restorer) streamed(x *restoreplan.Item, c *restored) error {
 	if x.Stamp > 0 {
 		stamp = min(max(x.Stamp, s.Until), stamp)
 	}
-	m.kept = append(m.kept, Kept{Stream: s.number(), Offset: s.Next, Stamp: stamp, Begins: s.Next == s.First, Content: c.Content})
-	m.countKept(s, stamp)
+	m.keepCopied(s, stamp, c.Content)
 	return nil
 }

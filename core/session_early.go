@@ -53,7 +53,7 @@ func (m *Machine) applyAnsweredEarly(x *entry.AnsweredEarly) {
 		}
 	case entry.KindGet:
 		q := s.vhost.queueByName[x.Queue]
-		s.counters().of(q).GotEmpty += uint64(x.Count)
+		countersOfKind(s.counters(), q).GotEmpty += uint64(x.Count)
 		if q != nil {
 			q.counters.GotEmpty += uint64(x.Count)
 		}

@@ -193,7 +193,7 @@ func (m *Machine) drop(h *channel, tag uint64) {
 		m.observer.acknowledged(h, r, m.multiple)
 	}
 	if r.Flags&flagNoAck == 0 {
-		h.session.counters().of(q).Acknowledged++
+		countersOfKind(h.session.counters(), q).Acknowledged++
 		if q != nil {
 			q.counters.Acknowledged++
 		}

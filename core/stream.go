@@ -72,6 +72,8 @@ type streamRow struct {
 
 	// Continued has Next at each recent promotion that made no jump, 8 bytes each. Lineage counts these as jumps.
 	Continued string
+	// Home is the Vhost that the stream had before its first move, or 0. Its messages keep their names by it.
+	Home uint32
 }
 
 type streamState struct {
@@ -101,8 +103,11 @@ func (s *streamRow) code(c *codec.Coder) {
 	c.U64(&s.Next)
 	c.U64(&s.Block)
 	s.segment.code(c)
-	if c.Tail(s.Continued != "") {
+	if c.Tail(s.Continued != "" || s.Home != 0) {
 		c.Text(&s.Continued)
+	}
+	if c.Tail(s.Home != 0) {
+		c.U32(&s.Home)
 	}
 }
 
@@ -253,6 +258,9 @@ func (m *Machine) forgetKept() {
 // keep adds a message to a stream, which takes over the reference to it.
 func (m *Machine) keep(q *queue, r *ready.Ref) {
 	s, stamp := q.stream, max(m.header.Stamp, 1)
+	if s.Home != 0 { // the clock of its former group may have been ahead, and seeks by time need ordered stamps
+		stamp = max(stamp, s.Until)
+	}
 	x := Kept{Stream: s.number(), Offset: s.Next, Stamp: stamp, Begins: s.full(stamp), Content: m.contentOf(q.vhost, r)}
 	x.Extra = q.extraOf(r)
 	m.kept = append(m.kept, x)
@@ -265,6 +273,28 @@ func (m *Machine) keep(q *queue, r *ready.Ref) {
 	m.dropContent(q.vhost, r)
 	m.countKept(s, stamp)
 	m.retain(s)
+}
+
+// keepCopied adds a message of a restore or a move, whose segment has its size already.
+func (m *Machine) keepCopied(s *streamState, stamp int64, c Content) {
+	m.kept = append(m.kept, Kept{Stream: s.number(), Offset: s.Next, Stamp: stamp, Begins: s.Next == s.First, Content: c})
+	m.countKept(s, stamp)
+}
+
+// beginSegment opens an empty segment at an offset that is not before the next one.
+func (s *streamState) beginSegment(cx *context, first uint64) {
+	if s.Next > s.First {
+		s.closeSegment(cx)
+	}
+	s.resize(&s.segment, 0)
+	s.segment = segment{First: first}
+	s.Next = first
+}
+
+func (s *streamState) resize(x *segment, bytes uint64) {
+	s.shrink(x.Bytes)
+	s.grow(bytes)
+	x.Bytes = bytes
 }
 
 // countKept counts one more message in a stream's open segment, except for its size.
@@ -370,6 +400,13 @@ func (m *Machine) shorten(s *streamState, before uint64) {
 	m.kept = append(m.kept, Kept{Stream: s.number(), Kind: KeptFrom, Offset: s.oldest().First})
 }
 
+// dropBefore deletes the messages before an offset, which must not be beyond the stream's end.
+func (m *Machine) dropBefore(s *streamState, offset uint64) {
+	for s.oldest().First < offset {
+		m.shorten(s, offset)
+	}
+}
+
 func (m *Machine) applyStreamTruncate(x *entry.StreamTruncate) {
 	h := m.channelOf(&x.Ref)
 	if h == nil || !m.has(feature.Erasure) {
@@ -386,9 +423,7 @@ func (m *Machine) applyStreamTruncate(x *entry.StreamTruncate) {
 		return
 	}
 	had := q.messages()
-	for q.stream.oldest().First < x.Before {
-		m.shorten(q.stream, x.Before)
-	}
+	m.dropBefore(q.stream, x.Before)
 	m.replyNamed(h, x.Kind(), false, q.Name, had-q.messages(), 0)
 }
 

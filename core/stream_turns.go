@@ -205,7 +205,7 @@ func (m *Machine) applyReaderNote(x *entry.ReaderNote) {
 		return
 	}
 	s, cx := q.stream, &m.context
-	q.counters.read(x)
+	q.counters.CountNote(x)
 	p := s.heldBy(c, x.Turn)
 	if p == nil {
 		return

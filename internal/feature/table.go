@@ -522,6 +522,7 @@ const (
 
 	// Before: a stream reader's place belongs to its named session, and ends with that.
 	// After: it is a position of the stream, which a client can also name. Its readers take turns.
+	// A vhost with streams can move.
 	StreamPositions Gate = 8
 )
 

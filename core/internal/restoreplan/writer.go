@@ -1,18 +1,18 @@
 package restoreplan
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/codec"
+	"github.com/understudy-mq/understudy/core/internal/streamcopy"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
 // pieceBytes is the size of the pieces in which a restore sends a large body.
-const pieceBytes = 512 << 10
+const pieceBytes = streamcopy.PieceBytes
 
 // Store reads the contents of a salvaged vhost's messages.
 type Store interface {
@@ -167,27 +167,16 @@ func (w *itemWriter) writeStream(s *Stream) {
 }
 
 func (w *itemWriter) writeStreamed(s *Stream, m message.Numbered, stamp int64) {
-	var record message.Record
-	if err := message.ParseRecord(m.Record, &record); err != nil {
+	pieces, content, err := streamcopy.Split(m)
+	if err != nil {
 		w.err = cmp.Or(w.err, fmt.Errorf("offset %d of stream '%s': %w", m.Offset, s.Name, err))
 		return
 	}
 	if s.Ages && !w.Expire {
 		stamp = 0
 	}
-	record.Properties = withoutOffset(record.Properties, m.Offset)
-	last := w.writePieces(record.Body)
-	content := append(message.AppendRecord(nil, &record), last...)
-	w.write(Item{Kind: ItemStreamed, Name: s.Name, Offset: m.Offset, Stamp: stamp, Content: content}, 1)
-}
-
-// withoutOffset removes the header that the store has appended to a stream's message, and will append
-// again.
-func withoutOffset(properties []byte, offset uint64) []byte {
-	p, err := message.ParseProperties(properties)
-	if err != nil {
-		return properties
+	for _, piece := range pieces {
+		w.write(Item{Kind: ItemPiece, Content: piece}, 0)
 	}
-	p.Headers = bytes.TrimSuffix(p.Headers, message.AppendTable(nil, message.Table{{Key: message.HeaderOffset, Value: int64(offset)}}))
-	return message.AppendProperties(nil, &p)
+	w.write(Item{Kind: ItemStreamed, Name: s.Name, Offset: m.Offset, Stamp: stamp, Content: content}, 1)
 }

@@ -58,9 +58,11 @@ func (s *Service) findObstacle(ctx context.Context, v *vhost) (err error) {
 // repeated passes, until a pass is short or no shorter than the one before.
 func (m *move) stageBacklog(ctx context.Context) error {
 	for before := math.MaxInt; ; {
-		copied := 0
+		copied, err := m.stageStreams(ctx)
+		if err != nil {
+			return err
+		}
 		for x := (core.Excerpt{}); !x.Last(); {
-			var err error
 			if x, err = m.excerpt(ctx, &m.vhost, core.ExcerptRequest{From: x.Next, Scope: core.ExcerptContents}); err != nil {
 				return err
 			}
@@ -83,6 +85,13 @@ func (m *move) stageBacklog(ctx context.Context) error {
 // stage sends the moving vhost's first new group those message contents that it does not have yet,
 // and returns their size in bytes.
 func (m *move) stage(ctx context.Context, contents []message.Part) (bytes int, err error) {
+	return m.stageFrom(ctx, contents, m.set.Replica(m.From).Contents)
+}
+
+// contentReader returns the bytes of contents.
+type contentReader func(context.Context, []message.Part) ([][]byte, error)
+
+func (m *move) stageFrom(ctx context.Context, contents []message.Part, read contentReader) (bytes int, err error) {
 	if len(contents) == 0 {
 		return 0, nil
 	}
@@ -93,7 +102,7 @@ func (m *move) stage(ctx context.Context, contents []message.Part) (bytes int, e
 		for end := bytes + batchBytes; n < len(missing) && bytes < end; n++ {
 			bytes += int(missing[n].Size)
 		}
-		err = m.stageBatch(ctx, missing[:n])
+		err = m.stageBatch(ctx, missing[:n], read)
 		missing = missing[n:]
 	}
 	return bytes, err
@@ -116,7 +125,27 @@ func (m *move) checkAlarms(group uint64) error {
 	return fmt.Errorf("group %d takes no messages: %s", group, reason)
 }
 
-func (m *move) stageBatch(ctx context.Context, contents []message.Part) error {
+func (m *move) stageBatch(ctx context.Context, contents []message.Part, read contentReader) error {
+	return m.sendBatch(ctx, func(target core.CopyInfo) ([]byte, error) {
+		bodies, err := read(ctx, contents) // it also fails if a message was consumed meanwhile, and its part of the log is gone
+		commands := make([]byte, 0, 2*batchBytes)
+		for i, body := range bodies {
+			commands = entry.Append(commands, &entry.CopyContent{
+				Vhost:   target.Vhost,
+				Copy:    m.Number,
+				Origin:  uint64(contents[i].Loc),
+				Content: body,
+			})
+		}
+		return commands, err
+	}, func(ctx context.Context) bool {
+		missing, err := unstagedQuery.Ask(ctx, m.set, m.To[0], contentsRequest{m.target(), contents[len(contents)-1:]})
+		return err == nil && len(missing) == 0
+	})
+}
+
+// sendBatch commits commands with messages in the first new group, if that has room for them.
+func (m *move) sendBatch(ctx context.Context, encode func(target core.CopyInfo) ([]byte, error), shows func(context.Context) bool) error {
 	group := m.To[0]
 	if err := m.checkAlarms(group); err != nil {
 		return err
@@ -134,23 +163,11 @@ func (m *move) stageBatch(ctx context.Context, contents []message.Part) error {
 	if err != nil {
 		return err
 	}
-	bodies, err := m.set.Replica(m.From).Contents(ctx, contents)
-	if err != nil { // also if a message was consumed meanwhile, and its part of the log is gone
+	commands, err := encode(target)
+	if err != nil {
 		return err
 	}
-	commands := make([]byte, 0, 2*batchBytes)
-	for i, body := range bodies {
-		commands = entry.Append(commands, &entry.CopyContent{
-			Vhost:   target.Vhost,
-			Copy:    m.Number,
-			Origin:  uint64(contents[i].Loc),
-			Content: body,
-		})
-	}
-	err = m.commit(ctx, group, commands, func(ctx context.Context) bool {
-		missing, err := unstagedQuery.Ask(ctx, m.set, group, contentsRequest{m.target(), contents[len(contents)-1:]})
-		return err == nil && len(missing) == 0
-	})
+	err = m.commit(ctx, group, commands, shows)
 	if err == nil {
 		m.noteProgress()
 	}
@@ -177,7 +194,7 @@ func (m *move) sendState(ctx context.Context, group uint64) error {
 	if group != m.To[0] {
 		scope = core.ExcerptTopology
 	}
-	for {
+	for hasStreams := false; ; {
 		at, err := m.arriving(ctx, group)
 		if err != nil || complete(at) {
 			return err
@@ -185,6 +202,13 @@ func (m *move) sendState(ctx context.Context, group uint64) error {
 		x, err := m.excerpt(ctx, &m.vhost, core.ExcerptRequest{From: at.Imported, Scope: scope, Move: m.Number, Bindings: at.Bindings})
 		if err != nil {
 			return err
+		}
+		if at.Imported == (entry.CopyCursor{}) && !hasStreams { // the excerpt proves that the streams get no more messages
+			if _, err := m.stageStreams(ctx); err != nil {
+				return err
+			}
+			hasStreams = true
+			continue // retention may have outdated the excerpt
 		}
 		if _, err := m.stage(ctx, x.Contents); err != nil {
 			return err

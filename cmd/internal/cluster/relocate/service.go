@@ -44,8 +44,11 @@ type Service struct {
 	whole sync.Map // the entry.CopyKey of each fragmented copy that checkFragments has found complete
 }
 
-// New returns a Service.
-func New(o Options) *Service { return &Service{o: o, set: o.Groups, log: o.Logger} }
+// New returns a Service, and registers its handler for the other nodes.
+func New(o Options) *Service {
+	storedQuery.Serve(o.Groups, readStored)
+	return &Service{o: o, set: o.Groups, log: o.Logger}
+}
 
 // Tasks returns the tasks that drive the moves and remove leftover copies. They act only while this
 // node leads the system group.

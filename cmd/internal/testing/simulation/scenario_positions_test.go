@@ -136,6 +136,14 @@ var positionSteps = map[string]func(*positionRun){
 			x.Await("the node admits clients", n.admitsClient)
 		})
 	},
+	"move": func(x *positionRun) {
+		n := x.primary.contact()
+		group := mustGet[api.Vhost](n, "/api/vhosts/"+positionVhost).Group%2 + 1
+		x.lose(x.primary.Nodes, func() {
+			n.awaitSubmit(http.MethodPost, vhostMovePath(positionVhost), fmt.Sprintf(`{"to_group":%d}`, group))
+			n.awaitText(vhostMovePath(positionVhost), api.VhostMoveDone)
+		})
+	},
 	"fail over": func(x *positionRun) {
 		x.awaitProtection()
 		x.lose(x.primary.Nodes, func() {

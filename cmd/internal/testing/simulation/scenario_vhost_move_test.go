@@ -256,16 +256,20 @@ func TestAMoveThatCannotSucceedIsRefused(t *testing.T) {
 		n.mustRefuse(http.MethodPost, defaultMovePath, intoFragments, "queue 'brief' needs")
 		n.openInFragment("", 0)
 		n.mustRefuse(http.MethodPost, defaultMovePath, intoFragments, "named session")
+	})
+}
 
-		// Something that forbids moving a vhost, here a stream, may also be created after the move has
-		// begun.
+func TestASplitFailsAtAStreamThatIsDeclaredMeanwhile(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		n := startSiteOfGroups(w, 1, 2).contact()
+		c := n.openClient("")
 		n.storeBacklog()
-		n.mustSubmit(http.MethodPost, defaultMovePath, toSecondGroup)
+		n.mustSubmit(http.MethodPost, defaultMovePath, intoFragments)
 		w.Must("list the move at once", n.shows("/api/vhosts", true, `"move":`))
 		n.awaitMoveStep(api.VhostMovePausing)
 		c.declare("stream", "log")
 		n.awaitMoveStep(api.VhostMoveFailed)
-		n.mustRefuse(http.MethodPost, defaultMovePath, toSecondGroup, "queue 'log' is a stream")
+		n.mustRefuse(http.MethodPost, defaultMovePath, intoFragments, "queue 'log' is a stream")
 		n.checkBacklog()
 	})
 }

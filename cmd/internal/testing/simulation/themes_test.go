@@ -155,6 +155,7 @@ var vhostsTheme = Catalog{
 		{MessageGroups, anyWorld},
 		{WorkerChain, anyWorld},
 		{RequeuedGroups, anyWorld},
+		{Stream, anyWorld},
 	},
 	Faults: []Part[Fault]{{SlowlyMoveVhost, severalNodes}},
 	Checks: everything.Checks,
