@@ -30,7 +30,7 @@ func (q *queue) memory() uint64 {
 // memory estimates a vhost's memory from its totals, without visiting its queues.
 func (v *vhost) memory() uint64 {
 	c := sizes.Counts{Queues: v.queues.len(), Consumers: len(v.consumer), Ready: int(v.ready), InFlight: int(v.unacked)}
-	c.Delayed, c.Retained = v.delayed.len(), v.retained.len()
+	c.Delayed, c.Retained, c.Keys = v.delayed.len(), v.retained.len(), v.keys.ofExchanges.len()+v.keys.ofQueues.len()
 	return c.Memory()
 }
 

@@ -71,8 +71,8 @@ func (in *Intake) hasRoom(bytes int) bool {
 	return (w.outage(in.vhost) == "" && (m == nil || !in.closing)) || in.flow.admissions.take(in.user, bytes, in.closing)
 }
 
-// OverBudget reports whether the client's vhost has no credit left.
-func (in *Intake) OverBudget() bool { return in.flow.overBudget(in.vhost) != nil }
+// OverBudget reports whether the client's vhost has no credit left for it.
+func (in *Intake) OverBudget() bool { return in.flow.overBudget(in.vhost) != nil && !in.takesResult() }
 
 // MayWithhold is false if Withholds is false for every publish. It is cheaper than Withholds.
 func (in *Intake) MayWithhold() bool { return in.closing || in.flow.waits.Load() != nil }

@@ -77,11 +77,6 @@ func (b *Broker) Connect(ctx context.Context, a Attach, e Endpoint) (*Session, e
 	if err := b.admit(ctx, &a); err != nil {
 		return nil, err
 	}
-	if a.Part == nil && (a.Exact == nil || !a.Exact.Resumes) { // a sidecar's resume is no new connection of its application
-		if err := b.flow.awaitTurn(ctx, a.Vhost); err != nil {
-			return nil, err
-		}
-	}
 	return b.attach(ctx, a, e, true)
 }
 
@@ -121,6 +116,12 @@ func (b *Broker) attach(ctx context.Context, a Attach, e Endpoint, client bool) 
 			s.release()
 		}
 	}()
+	// The turn follows the check of permissions, or a stranger could use up the vhost's rate. A sidecar's resume needs none.
+	if client && a.Part == nil && (a.Exact == nil || !a.Exact.Resumes) {
+		if err := b.flow.awaitTurn(ctx, a.Vhost); err != nil {
+			return nil, err
+		}
+	}
 	if err := b.attachSession(ctx, a, s, client); err != nil {
 		s.handBack()
 		return nil, err

@@ -26,6 +26,7 @@ type Intake struct {
 	vhost        string
 	user         string
 	impersonates func() bool
+	session      *Session // see Serve; may be nil
 
 	withheldBytes int  // this connection's share of Flow.blocked
 	nodeFull      bool // the node's limit was reached when withheldBytes last changed
@@ -103,7 +104,7 @@ func (in *Intake) parseAndCheck(properties []byte) *Error {
 
 // Blocked reports whether the client's publishes have to wait, and why.
 func (in *Intake) Blocked() (reason string, yes bool) {
-	if in.admitting || in.exempt {
+	if in.admitting || in.exempt || in.takesResult() {
 		return "", false
 	}
 	return in.flow.Blocked(in.vhost)

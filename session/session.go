@@ -102,7 +102,8 @@ type Session struct {
 	later bool   // the last submit was deferrable, and may still be waiting
 	err   error  // the error of an earlier submit
 
-	publishes uint64         // among the commands in buf
+	publishes uint64 // among the commands in buf
+	work      work
 	metered   int            // the bytes of buf that count against the vhost's credit already
 	published *atomic.Uint64 // Attach.Published
 	meter     *meter         // nil for the broker's reports
@@ -181,6 +182,7 @@ func (s *Session) Do(cmd entry.Addressed) {
 // uses it to restore objects that an earlier version accepted and Validate refuses.
 func (s *Session) DoValidated(cmd entry.Addressed) {
 	s.promises.trackConfirms(cmd)
+	s.noteWork(cmd.Kind())
 	if s.access != nil {
 		if text := s.authorizeChannel(cmd); text != "" {
 			s.refuse(channelOf(cmd), cmd.Kind(), core.CodeNotAllowed, text)
@@ -327,6 +329,7 @@ func (s *Session) publish(x *entry.Publish, rec *message.Record) {
 	b := entry.AppendPublishHead(s.buf, x, message.RecordBytes(rec))
 	s.buf = append(message.AppendRecord(b, rec), rec.Body...) // one assignment, so that a panic cannot leave half a command
 	s.publishes++
+	s.work.published += len(rec.Body) + len(rec.Properties)
 	s.meter.countMessage()
 	s.encoded()
 }
@@ -371,6 +374,7 @@ func (s *Session) FragmentOf(channel uint16, pieces [][]byte) {
 		size += len(p)
 	}
 	s.buf = entry.AppendFragmentHead(s.buf, s.ref(channel), size)
+	s.work.published += size
 	s.meter.countBytes(size)
 	if s.exact == nil {
 		s.n++
@@ -395,6 +399,7 @@ func (s *Session) FragmentOf(channel uint16, pieces [][]byte) {
 func (s *Session) Settle(channel uint16, outcome entry.Outcome, multiple bool, first, last uint64) {
 	s.catchUp()
 	s.promises.addSettle()
+	s.noteWork(entry.KindSettle)
 	x := entry.Settle{Ref: s.ref(channel), Outcome: outcome, Multiple: multiple, First: first, Last: last}
 	s.buf = entry.AppendSettle(s.buf, &x)
 	s.encoded()

@@ -286,6 +286,7 @@ func (r *receiver) open(m *wire.ConnectionOpen) *fault {
 	r.grant = s.Grant()
 	r.vhost = m.VirtualHost
 	r.intake.Open(r.vhost, r.user, s.Impersonates)
+	r.intake.Serve(s)
 	if r.client.omitted { // reported only after the attach, so that a refused client cannot cause a warning
 		limits.ClientProperties.ReportIn(r.log, r.vhost, "a connection to vhost '"+m.VirtualHost+"'")
 	}

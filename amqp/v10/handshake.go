@@ -128,6 +128,7 @@ func (r *receiver) open(code wire.Code, list []byte) *fault {
 	r.channels.few = r.remote && !s.Grant().Named
 	r.session = newCommands(r.shared.Commands(s))
 	r.intake.Open(r.vhost, r.user, s.Impersonates)
+	r.intake.Serve(s)
 	r.world.Heartbeats(r.idleTimeOut(), idle)
 	r.phase = running
 	r.FlowChanged()

@@ -178,6 +178,7 @@ func (r *receiver) attach(c *wire.ConnectPacket, vhost, user string) *wire.Error
 	}
 	r.commands = r.Status().Commands(s)
 	r.intake.Open(vhost, user, s.Impersonates)
+	r.intake.Serve(s)
 	r.session.OpenSubscriber(x)
 	r.pings.heartbeats = r.Heartbeats
 	r.pings.interval = keepAlive * 3 / 4 // two such intervals are the standard's one and a half

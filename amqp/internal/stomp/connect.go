@@ -215,6 +215,7 @@ func attachFault(f *frame, err error) *fault {
 func (r *receiver) start(s endpoint.Session, version string) {
 	r.session = r.conn.Status().Commands(s)
 	r.intake.Open(r.vhost, r.user, s.Impersonates)
+	r.intake.Serve(s)
 	r.parser.version = version
 	if s.Grant().Named {
 		r.sessionID = "session-" + r.sessionName("session")

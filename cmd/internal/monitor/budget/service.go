@@ -71,7 +71,7 @@ func measure(m *core.View) (u usage) {
 		if v.Fragment == 0 && (v.StoredBytes > 0 || v.Queues > 0 || v.Sessions > 0) {
 			u.InUse++
 		}
-		if limits := LimitsOf(m, v.Name); v.StoredBytes >= bytesMin || limits != nil {
+		if limits := LimitsOf(m, v.Name); max(v.StoredBytes, v.MemoryBytes) >= bytesMin || limits != nil {
 			u.Vhosts = append(u.Vhosts, part{v.Name, v.ID, int64(v.StoredBytes), int64(v.MemoryBytes), limits})
 		}
 	})

@@ -278,7 +278,7 @@ func TestAVhostThatIsAloneFillsTheDiskUpToItsAlarm(t *testing.T) {
 }
 
 func TestAWorkerEmptiesAVhostThatIsFull(t *testing.T) {
-	Run(t, 1, func(w *World) {
+	runCases(t, map[string]bool{"without waiting": false, "after the confirm": true}, func(w *World, waits bool) {
 		s := startSiteOfGroups(w, 1, 1)
 		n := s.contact()
 		s.createVhost("noisy", "{}")
@@ -294,7 +294,11 @@ func TestAWorkerEmptiesAVhostThatIsFull(t *testing.T) {
 		c.declare("classic", "results")
 		for range jobs {
 			d := nextFrom(w, "a job", deliveries)
-			worker.send("results", string(d.Body))
+			if waits {
+				worker.store("results", string(d.Body))
+			} else {
+				worker.send("results", string(d.Body))
+			}
 			w.Must("acknowledge", d.Ack(false))
 		}
 		n.awaitText("/api/queues/noisy/results", fmt.Sprintf(`"messages":%d,`, jobs))
