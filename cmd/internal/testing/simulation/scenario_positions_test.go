@@ -120,7 +120,7 @@ var positionSteps = map[string]func(*positionRun){
 		n := Pick(x.random, x.primary.Nodes)
 		x.lose([]*Node{n}, func() {
 			n.Kill()
-			time.Sleep(Between(x.random, 0, 3*time.Second))
+			time.Sleep(Between(x.random, 0, time.Duration(len(x.primary.Nodes))*time.Second)) // a longer loss of all is a failover
 			n.Start()
 			x.Await("the node admits clients", n.admitsClient)
 		})
