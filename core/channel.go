@@ -203,6 +203,7 @@ func (m *Machine) applyChannelClose(x *entry.ChannelClose) {
 		return
 	}
 	if h := s.channel(x.Channel); h != nil {
+		h.endReaders(&m.context)
 		m.closeChannel(h)
 		if !x.Reply { // the client has seen the broker's close, so the node has reported all that it wrote
 			m.applyUnsent(&entry.Unsent{Ref: x.Ref})

@@ -77,7 +77,7 @@ func (m *Machine) removeConsumer(c *consumer) {
 	}
 	if q.stream != nil {
 		c.keepBookmark(&m.context)
-		c.leavePosition(&m.context, readerEnded)
+		c.leavePosition(&m.context, readerLost)
 	}
 	c.countReader(-1)
 	c.gone = true

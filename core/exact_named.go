@@ -108,7 +108,7 @@ func (m *Machine) endExactness(s *session) {
 // that has crashed, and that application must find its session again.
 func (m *Machine) closeNamedExact(s *session, ifKept, otherwise ending) {
 	if s.Expiry == 0 || (s.transcript.Clean && !s.KeepOnClose) {
-		m.endWithConnection(s, otherwise)
+		m.endAsAsked(s, otherwise)
 		return
 	}
 	m.endExactness(s)

@@ -3,7 +3,9 @@ package core
 import (
 	"github.com/understudy-mq/understudy/core/internal/annotation"
 	"github.com/understudy-mq/understudy/core/internal/counters"
+	"github.com/understudy-mq/understudy/core/internal/listing"
 	"github.com/understudy-mq/understudy/core/internal/policies"
+	"github.com/understudy-mq/understudy/core/internal/positions"
 	"github.com/understudy-mq/understudy/core/internal/restoreplan"
 	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/core/internal/streamcopy"
@@ -29,6 +31,12 @@ type (
 	StreamNext    = streamcopy.End
 	StreamSegment = streamcopy.Segment
 	StreamPart    = streamcopy.Part
+
+	StreamInfo   = listing.StreamInfo
+	ConsumerInfo = listing.ConsumerInfo
+	ReadingInfo  = listing.ReadingInfo
+	NodeInfo     = listing.NodeInfo
+	BindingInfo  = listing.BindingInfo
 
 	Salvage       = restoreplan.Plan
 	SalvageCounts = restoreplan.Counts
@@ -57,6 +65,7 @@ const (
 	StrategyAtLeastOnce = counters.StrategyLossless
 	Strategies          = counters.Strategies
 
+	ArgumentSelection    = positions.ArgumentSelection
 	ArgumentNoLocal      = settings.ArgumentNoLocal
 	ArgumentPresettled   = settings.ArgumentPresettled
 	DefaultDeliveryLimit = settings.DefaultDeliveryLimit

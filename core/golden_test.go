@@ -58,7 +58,7 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Slack.Restored.Bound", ".Restored",
 	".Title",
 	".Revised",
-}
+	".Home"}
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory
 // one.

@@ -1,7 +1,6 @@
 package core
 
 import (
-	"bytes"
 	"cmp"
 	"slices"
 
@@ -94,14 +93,6 @@ type QueueInfo struct {
 	Groups *GroupsInfo
 }
 
-// StreamInfo has the fields of a queue listing that only streams have.
-type StreamInfo struct {
-	First, Next uint64 // offsets of its oldest message, and of the one that comes next
-	Since       int64  // arrival time of the oldest message, Unix ms; 0 if the stream is empty
-	Segments    int
-	Readers     map[uint64]int // number of consumers at each node
-}
-
 func (s *streamState) info() *StreamInfo {
 	x, readers := s.oldest(), map[uint64]int{}
 	for _, at := range s.readers {
@@ -119,38 +110,6 @@ type ExchangeInfo struct {
 	Counters                      ExchangeCounters
 	Delayed                       int           // messages that wait at an x-delayed-message exchange
 	Hashing                       entry.Hashing // 0 unless it is a hashing exchange
-}
-
-// BindingInfo is a binding, for listings. Those of the default exchange are implied and not listed.
-type BindingInfo struct {
-	Vhost, Source, Destination string
-	ToQueue                    bool // the destination is a queue, not an exchange
-	Key                        string
-	Arguments                  []byte // a field table, as bound
-
-	// Position is 0 unless a copy of the binding needs it to get the same keys of a hashing exchange.
-	// Hashing is then the exchange's method.
-	Hashing  entry.Hashing
-	Position uint64
-}
-
-// Copy returns the body of the command that makes the same binding elsewhere.
-func (b BindingInfo) Copy() entry.Binding {
-	return entry.Binding{
-		Source: b.Source, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments, Hashing: b.Hashing, Position: b.Position,
-	}
-}
-
-// Compare orders bindings by source, destination and key. No two bindings of a vhost compare equal.
-func (b BindingInfo) Compare(x BindingInfo) int {
-	kind := func(b BindingInfo) int {
-		if b.ToQueue {
-			return 1
-		}
-		return 0
-	}
-	return cmp.Or(cmp.Compare(b.Source, x.Source), cmp.Compare(b.Destination, x.Destination), cmp.Compare(b.Key, x.Key),
-		cmp.Compare(kind(b), kind(x)), bytes.Compare(b.Arguments, x.Arguments))
 }
 
 // SessionInfo is a session, for listings.
@@ -223,31 +182,6 @@ type ChannelInfo struct {
 	PendingSettles   int // uncommitted settlements
 }
 
-// ConsumerInfo is a consumer, for listings.
-type ConsumerInfo struct {
-	Vhost, Queue, Tag string
-	User, Connection  string // of the consumer's session
-	Node              uint64 // the node of the consumer's session, or 0
-	Session           uint64
-	Channel           uint16
-	NoAck, Exclusive  bool
-	Active            bool // false for one that waits behind a single active consumer
-	Suspended         bool // it has timed out, and gets no deliveries until it settles the requeued ones
-	SingleActive      bool // its queue has x-single-active-consumer
-	Priority          int64
-	Prefetch          uint32       // 0 is no limit
-	InFlight          uint32       // unsettled deliveries
-	TimeoutMillis     int64        // acknowledgement timeout
-	Arguments         []byte       // the consumer's arguments, as an encoded table
-	Reading           *ReadingInfo // nil unless it consumes from a stream
-}
-
-// ReadingInfo is a stream consumer's position, as its node last reported it.
-type ReadingInfo struct {
-	Offset uint64 // of the first message that it has not settled
-	Lag    uint64 // number of messages from Offset to the end of the stream
-}
-
 func (c *consumer) reading() *ReadingInfo {
 	if !c.Reads {
 		return nil
@@ -263,13 +197,6 @@ func (s *streamState) from(offset uint64) uint64 {
 		n += s.closed[i].Next - max(s.closed[i].First, offset)
 	}
 	return n
-}
-
-// NodeInfo is a node's registration, for listings.
-type NodeInfo struct {
-	Node, Incarnation, Nonce, Seq uint64
-	Up                            bool
-	Alarms                        uint8 // the node's current resource alarms
 }
 
 // Nodes lists every node ever registered in the group, by id.

@@ -247,7 +247,7 @@ func (r *restorer) position(x *restoreplan.Item) error {
 	var row positions.Row
 	c := codec.Coder{Buf: x.Content}
 	row.Code(&c)
-	if code, _ := s.refuseName(row.Name); c.Err != nil || code != CodeOK || row.Name == "" || !r.m.has(feature.StreamPositions) {
+	if c.Err != nil || len(s.positions) >= positions.Max || row.Name == "" || !r.m.has(feature.StreamPositions) {
 		return errItem
 	}
 	s.restorePosition(&r.m.context, row)

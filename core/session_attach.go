@@ -212,7 +212,15 @@ func (m *Machine) closeCleanly(s *session, ifKept, otherwise ending) {
 		m.detach(s, ifKept)
 		return
 	}
-	m.endWithConnection(s, otherwise)
+	m.endAsAsked(s, otherwise)
+}
+
+// endAsAsked ends a session that its client does not want to keep.
+func (m *Machine) endAsAsked(s *session, how ending) {
+	for i := 0; i < len(s.channels) && s.vhost.namedReaders > 0; i++ {
+		s.channels[i].endReaders(&m.context)
+	}
+	m.endWithConnection(s, how)
 }
 
 // endWithConnection ends a session because its connection has ended.

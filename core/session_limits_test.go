@@ -114,6 +114,16 @@ func TestAStreamRefusesAPositionBeyondItsLimit(t *testing.T) {
 	}
 }
 
+func TestAnAbandonedPositionOfASessionMakesRoom(t *testing.T) {
+	x := newTenant(t, entry.Level)
+	own := entry.Ref{Session: 2, Epoch: 1, Channel: 1}
+	x.do(&entry.Attach{Vhost: "/", Key: "s", Expiry: 60}, &entry.ChannelOpen{Ref: own}, &entry.Qos{Ref: own, Prefetch: 1},
+		&entry.QueueDeclare{Ref: own, Name: "s", Durable: true, Arguments: table("x-queue-type", "stream")},
+		&entry.Consume{Ref: own, Queue: "s", Tag: "c"}, &entry.Detach{Ref: own})
+	x.each(positions.Max, func(i int) entry.Command { return &entry.PositionSet{Ref: ref, Stream: "s", Name: fmt.Sprint(i)} })
+	x.reached(func(l *core.Limits) *core.Overrun { return &l.Bookmarks }, 1, "stream")
+}
+
 func TestAForgottenStreamPositionIsCounted(t *testing.T) {
 	x := newTenant(t, 7)
 	own := entry.Ref{Session: 2, Epoch: 1, Channel: 1}

@@ -120,9 +120,28 @@ func (s *session) connectionID() uint64 {
 	return (s.ID<<32 ^ s.Epoch) << 1
 }
 
+// abandoned returns the position of a session that has been without a reader for the longest time, or nil.
+func (s *streamState) abandoned() (oldest *position) {
+	for _, p := range s.positions {
+		if p.Reader != (positions.Reader{}) && p.Active == 0 && (oldest == nil || p.Moved < oldest.Moved) && len(s.named[p.Name]) == 0 {
+			oldest = p
+		}
+	}
+	return oldest
+}
+
+// makeRoom precedes a new position. Clients with a new session id at each start would otherwise lock all new readers out.
+func (s *streamState) makeRoom(cx *context) {
+	if len(s.positions) >= positions.Max {
+		cx.steps += len(s.positions) * stepsVisit
+		s.deletePosition(cx, s.abandoned())
+		s.queue.vhost.noteLimit(&cx.work.Limits.Bookmarks, "stream", s.queue.Name)
+	}
+}
+
 // refuseName refuses a position that the stream has no room for.
 func (s *streamState) refuseName(name string) (Code, string) {
-	if name == "" || len(s.positions) < positions.Max || s.position(name) != nil {
+	if name == "" || len(s.positions) < positions.Max || s.position(name) != nil || s.abandoned() != nil {
 		return CodeOK, ""
 	}
 	return CodePreconditionFailed, fmt.Sprintf("%s has its limit of %d positions: delete unused ones with `understudy positions delete`",
@@ -163,7 +182,10 @@ func (m *Machine) applyPositionSet(x *entry.PositionSet) {
 		return
 	}
 	s, cx := q.stream, &m.context
-	p := s.setPosition(cx, x.Name, positions.Place{Offset: max(x.Offset, s.oldest().First)})
+	if s.position(x.Name) == nil {
+		s.makeRoom(cx)
+	}
+	p := s.setPosition(cx, x.Name, positions.Place{Offset: s.fromEnd(s.from(x.Offset))}) // the offset may be gone, or skipped
 	p.Missed, p.MissedAt = 0, 0
 	s.endTurn(cx, p)
 	if x.Delete {

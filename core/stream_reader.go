@@ -3,6 +3,7 @@ package core
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -162,6 +163,7 @@ func (c *consumer) tellReading(cx *context) *Effect {
 		e.Request = uint64(at.NotBefore)
 		if e.Active = active && c.Position == positions.Chosen; e.Active {
 			e.Messages = c.Number
+			e.Consumers = uint32(min(max(cx.header.timeoutOf(c.queue, c), 0), math.MaxUint32))
 		}
 		e.Count = cmp.Or(c.Limit, unsettledMax)
 		e.Record = c.Arguments

@@ -30,6 +30,9 @@ func (c *consumer) takePosition(cx *context) {
 		return
 	}
 	p := s.position(name)
+	if p == nil {
+		s.makeRoom(cx)
+	}
 	if choice.From == nil {
 		p = s.setPosition(cx, name, c.Place)
 	} else if p == nil {
@@ -111,9 +114,9 @@ func (s *streamState) endTurn(cx *context, p *position) {
 type departure uint8
 
 const (
-	readerEnded     departure = iota
-	readerLost                // with its connection
-	readerCancelled           // its client can still acknowledge
+	readerEnded     departure = iota // by its client
+	readerLost                       // with its connection, or by the broker
+	readerCancelled                  // its client can still acknowledge
 )
 
 // leavePosition unbinds a consumer that gets no more messages. The position of a session ends with its reader only if the
@@ -155,6 +158,13 @@ func (c *consumer) leavePosition(cx *context, why departure) {
 		}
 	}
 	s.passTurn(cx, p)
+}
+
+// endReaders precedes the end of a channel that its client has asked for.
+func (h *channel) endReaders(cx *context) {
+	for i := 0; i < len(h.consumers) && h.session.parks(); i++ {
+		h.consumers[i].leavePosition(cx, readerEnded)
+	}
 }
 
 // reviewTurn follows a change of the connection of a reader's session.

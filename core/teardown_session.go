@@ -51,7 +51,7 @@ func (m *Machine) stopChannel(h *channel) {
 	for _, c := range h.consumers {
 		if c.queue.stream != nil && !c.Claim {
 			c.endReading(&m.context)
-			c.leavePosition(&m.context, readerEnded)
+			c.leavePosition(&m.context, readerLost)
 		}
 	}
 	h.Dead = true

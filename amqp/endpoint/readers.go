@@ -110,7 +110,11 @@ type reader struct {
 	told    uint64 // offset last reported to the state machine
 
 	// again reads the stream anew from an offset. It is nil unless the reader gets requeued messages again.
-	again func(offset uint64) session.Reader
+	again     func(offset uint64) session.Reader
+	sentBelow uint64 // the highest next before a rewind
+
+	timeout time.Duration // for the settlement of a batch; 0 for none
+	timer   *time.Timer   // gives the reader a turn when that has passed; may be nil
 
 	// returned is the lowest offset that the client has requeued, or noneReturned. Without again, a later
 	// acknowledgement resets it. Libraries requeue their prefetched messages when they stop, and
@@ -129,6 +133,7 @@ type batch struct {
 	element   *list.Element // this batch's element of reader.batches
 	first     uint64        // tag of the first delivery
 	unsettled int
+	sent      time.Time // zero unless its reader has a timeout
 }
 
 // streamChannel tracks one channel's deliveries from streams, in the order of their tags.
@@ -232,7 +237,7 @@ func (r *Readers) End(channel uint16, name string) {
 func (r *Readers) Wake() { r.wake() }
 
 func (r *Readers) remove(x *reader, stage readerStage) {
-	_ = x.from.Close()
+	x.close()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.named, readerKey{x.channel, x.name})
@@ -277,6 +282,9 @@ func (r *Readers) Next() (events []session.Event, more bool, failed *session.Eve
 		if x.ended {
 			continue
 		}
+		if r.timesOut(x) {
+			return r.fail(x, finishing, core.CodePreconditionFailed, errTimeout)
+		}
 		limit := r.due(x)
 		// An AMQP 1.0 consumer does not signal new credit, so it is polled in every round. Other
 		// consumers without credit are not polled until a message or a settlement wakes them.
@@ -291,13 +299,7 @@ func (r *Readers) Next() (events []session.Event, more bool, failed *session.Eve
 			continue
 		}
 		if err != nil {
-			r.remove(x, stopped)
-			return nil, true, &session.Event{
-				Kind:    core.EffectConsumerCancelled,
-				Channel: x.channel,
-				Name:    x.name,
-				Code:    core.CodeInternalError,
-			}, err
+			return r.fail(x, stopped, core.CodeInternalError, err)
 		}
 		if len(list) == 0 {
 			r.pass(x, session.Passed(x.from))
@@ -328,6 +330,7 @@ func (r *Readers) Next() (events []session.Event, more bool, failed *session.Eve
 				Tag:     last - uint64(len(list)-1-i),
 			}
 			e.Number = list[i].Offset
+			e.Redelivered = e.Number < x.sentBelow
 			e.Size = uint32(len(list[i].Record))
 			e.Record = list[i].Record
 			if r.trace != nil {
@@ -343,6 +346,12 @@ func (r *Readers) Next() (events []session.Event, more bool, failed *session.Eve
 		return r.events, true, nil, nil
 	}
 	return nil, more, nil, nil
+}
+
+// fail ends a reader, and returns the results of Next.
+func (r *Readers) fail(x *reader, stage readerStage, code core.Code, cause error) ([]session.Event, bool, *session.Event, error) {
+	r.remove(x, stage)
+	return nil, true, &session.Event{Kind: core.EffectConsumerCancelled, Channel: x.channel, Name: x.name, Code: code}, cause
 }
 
 // due returns how many messages a stream consumer may be sent in its next batch.
@@ -412,6 +421,9 @@ func (r *Readers) lend(x *reader, list []message.Numbered) bool {
 	r.counters.delivered.Add(uint64(len(list)))
 	b := &batch{reader: x, first: c.tag + 1, unsettled: len(list)}
 	b.element = x.batches.PushBack(b)
+	if x.timeout > 0 {
+		b.sent = time.Now()
+	}
 	for i := range list {
 		c.tag++
 		c.lent = append(c.lent, lent{c.tag, list[i].Offset, c.queues, b})
@@ -522,6 +534,6 @@ func (r *Readers) close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, x := range r.named {
-		_ = x.from.Close()
+		x.close()
 	}
 }

@@ -3,6 +3,7 @@ package endpoint
 import (
 	"bytes"
 	"slices"
+	"time"
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/session"
@@ -26,6 +27,7 @@ func (x *reader) begin(e *session.Event, s Session) {
 		start.Record = bytes.Clone(e.Record)
 		x.again = func(offset uint64) session.Reader { return s.Read(startingAt(start, offset)) }
 	}
+	x.timeout = time.Duration(c.TimeoutMillis) * time.Millisecond
 	x.stream = c.Queue
 	x.told = c.Offset
 	x.news.Turn, x.news.Queue = c.Turn, uint32(c.Stream)

@@ -40,6 +40,7 @@ func (r *Readers) awaitsRewind(x *reader) bool {
 	r.mu.Lock()
 	offset, ready := x.returned, x.mayRewind()
 	if ready {
+		x.sentBelow = max(x.sentBelow, x.next)
 		x.next, x.returned = offset, noneReturned
 	}
 	r.mu.Unlock()

@@ -150,7 +150,7 @@ func (c *Conn) rest() bool {
 func (c *Conn) readOn() error {
 	events, more, failed, err := c.readers.Next()
 	if err != nil {
-		c.log.Error("cannot read a stream; cancelling its consumer", "channel", failed.Channel, "consumer", failed.Name, "error", err)
+		c.log.Error("cancelling a stream's consumer", "channel", failed.Channel, "consumer", failed.Name, "error", err)
 		events = []session.Event{*failed}
 		c.Call(func() {
 			s := c.Session()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/convert"
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 	"github.com/understudy-mq/understudy/core/selector"
@@ -51,6 +52,9 @@ func (r *receiver) filter(l *inLink, source *wire.Source) *fault {
 			f.text = fmt.Sprintf("the filters do not match those that the source can apply: filter %.64q: %s", fmt.Sprint(p.Key), f.text)
 			return f
 		}
+	}
+	if l.expressions != nil {
+		l.asks = append(l.asks, message.Field{Key: core.ArgumentSelection, Value: digest(string(amqp10.Append(nil, source.Filter)))})
 	}
 	l.requireStream()
 	return nil

@@ -66,7 +66,7 @@ const (
 	// EffectReading: consumer Name starts reading the stream Tag (Kept.Stream) at offset Number, and
 	// skips messages from before Request (Unix ms). Count limits its unsettled deliveries; 0 means
 	// that the consumer has ended. Record is its arguments, Incarnation the current timestamp, and
-	// Text the stream's name. Messages and Active are Reading.Turn and Reading.Rewinds.
+	// Text the stream's name. Reading has the other fields.
 	EffectReading
 	// EffectBrowsed: message Number is ready in lane Count of the queue that a Browse names. If it is
 	// not Active it has expired and has no content. The reply of the Browse follows the last one. The

@@ -37,24 +37,26 @@ func (e *Effect) NodeChange() NodeChange {
 // Reading has the fields of an EffectReading under descriptive names: a consumer of a stream starts
 // or ends.
 type Reading struct {
-	Channel   uint16
-	Consumer  string // the consumer's tag
-	Ended     bool   // if set, the fields below are zero
-	Stream    uint64 // as in Kept.Stream
-	Offset    uint64 // of the first message to read
-	NotBefore int64  // Unix ms; messages that arrived earlier are skipped
-	Credit    int    // maximum of unsettled deliveries
-	NoAck     bool
-	Arguments []byte // the consumer's, an encoded table
-	Stamp     int64  // Unix ms at which the consumer started
-	Queue     string // the stream's name
-	Turn      uint32 // for entry.ReaderNote; 0 unless the consumer has the turn at a position that it has named
-	Rewinds   bool   // it has such a turn, and gets requeued messages again; a tunnel carries only this
+	Channel       uint16
+	Consumer      string // the consumer's tag
+	Ended         bool   // if set, the fields below are zero
+	Stream        uint64 // as in Kept.Stream
+	Offset        uint64 // of the first message to read
+	NotBefore     int64  // Unix ms; messages that arrived earlier are skipped
+	Credit        int    // maximum of unsettled deliveries
+	NoAck         bool
+	Arguments     []byte // the consumer's, an encoded table
+	Stamp         int64  // Unix ms at which the consumer started
+	Queue         string // the stream's name
+	Turn          uint32 // for entry.ReaderNote; 0 unless the consumer has the turn at a position that it has named
+	Rewinds       bool   // it has such a turn, and gets requeued messages again; a tunnel carries only this
+	TimeoutMillis uint32 // for the acknowledgements of a consumer with a Turn; 0 for none
 }
 
 // Reading returns the fields of an EffectReading under descriptive names.
 func (e *Effect) Reading() Reading {
 	return Reading{Channel: e.Channel, Consumer: e.Name, Ended: e.Count == 0, Stream: e.Tag,
 		Offset: e.Number, NotBefore: int64(e.Request), Credit: int(e.Count), NoAck: e.NoAck,
-		Arguments: e.Record, Stamp: int64(e.Incarnation), Queue: e.Text, Turn: e.Messages, Rewinds: e.Active}
+		Arguments: e.Record, Stamp: int64(e.Incarnation), Queue: e.Text, Turn: e.Messages, Rewinds: e.Active,
+		TimeoutMillis: e.Consumers}
 }

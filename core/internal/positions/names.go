@@ -15,9 +15,10 @@ import (
 
 // The consumer arguments that concern positions.
 const (
-	ArgumentOffset   = "x-stream-offset"
-	ArgumentName     = "x-stream-consumer-name"
-	ArgumentTracking = "x-stream-automatic-offset-tracking" // LavinMQ's; the consumer's tag is the name
+	ArgumentSelection = "x-selection" // stands for the filter expressions of a link, which its node applies
+	ArgumentOffset    = "x-stream-offset"
+	ArgumentName      = "x-stream-consumer-name"
+	ArgumentTracking  = "x-stream-automatic-offset-tracking" // LavinMQ's; the consumer's tag is the name
 )
 
 // NameOf returns the name that a consumer has chosen, or "".
@@ -58,13 +59,16 @@ func CheckName(name string) string {
 }
 
 // Prefix begins the names of a session's positions. A number follows it.
-func Prefix(session string) string { return "session:" + session + "#" }
+// The session of a link has a no-break space in its name, which nobody could type.
+func Prefix(session string) string {
+	return "session:" + strings.ReplaceAll(session, "\u00a0", " ") + "#"
+}
 
 // Reader identifies a reader of a named session by digests.
 type Reader struct {
-	User, Start, Tag uint64
-	Fixed            bool // its start is an offset, a time or "first", from which it can repeat messages, but skip none
-	Counts           bool // its start is an offset, which its client may be tracking
+	User, Start, Filter, Tag uint64
+	Fixed                    bool // its start is an offset, a time or "first", from which it can repeat messages, but skip none
+	Counts                   bool // its start is an offset, which its client may be tracking
 }
 
 // noTag is the digest of the tag of a consumer that has none of its own.
@@ -76,7 +80,13 @@ func ReaderOf(user string, arguments message.Table, tag string) Reader {
 	offset, isOffset := message.Integer(start)
 	counts := isOffset && offset >= 0
 	_, isTime := start.(message.Timestamp)
+	var filter message.Table
+	for _, key := range []string{"x-stream-filter", "x-stream-match-unfiltered", ArgumentSelection} {
+		value, _ := arguments.Get(key)
+		filter = append(filter, message.Field{Value: value})
+	}
 	return Reader{
+		Filter: xxhash.Sum64(message.AppendTable(nil, filter)),
 		User:   xxhash.Sum64String(user),
 		Start:  xxhash.Sum64(message.AppendTable(nil, message.Table{{Value: start}})),
 		Tag:    xxhash.Sum64String(tag),
@@ -129,7 +139,7 @@ func Choose(prefix string, own []*Row, r Reader, connection uint64) Choice {
 	switch {
 	case rank == fitsNot:
 		return Choice{Slot: unused}
-	case rank == ofOtherUser: // that user may still need it
+	case rank == ofOtherUser || rank == ofOtherFilter: // another reader may still need it
 		return Choice{unused, best}
 	case rank == replaceable || best.EndedBy == connection: // a client starts again by ending its reader
 		return Choice{Slot: Slot(lowest)}
@@ -141,19 +151,22 @@ func Choose(prefix string, own []*Row, r Reader, connection uint64) Choice {
 type fit uint8
 
 const (
-	fitsNot     fit = iota
-	ofOtherUser     // the application may have changed its user
-	replaceable     // a client that tracks its offset itself would otherwise leave a position at each start
+	fitsNot       fit = iota
+	ofOtherUser       // the application may have changed its user
+	ofOtherFilter     // or its filter
+	replaceable       // a client that tracks its offset itself would otherwise leave a position at each start
 	sameStart
 	sameTag
 )
 
 func (p *Row) fit(r Reader) fit {
 	switch {
-	case p.Start == r.Start && p.User != r.User && p.Active == 0:
+	case p.Start == r.Start && p.Filter == r.Filter && p.User != r.User && p.Active == 0:
 		return ofOtherUser
 	case p.Active != 0 || p.User != r.User:
 		return fitsNot
+	case p.Start == r.Start && p.Filter != r.Filter:
+		return ofOtherFilter
 	case p.Start == r.Start && p.Tag == r.Tag:
 		return sameTag
 	case p.Start == r.Start:

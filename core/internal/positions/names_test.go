@@ -11,6 +11,7 @@ func TestAReaderTakesNoPositionFromWhichAnotherWouldSkipMessages(t *testing.T) {
 	reader := func(user string, start any, tag string) Reader {
 		return ReaderOf(user, message.Table{{Key: ArgumentOffset, Value: start}}, tag)
 	}
+	filtered := message.Table{{Key: ArgumentOffset, Value: "next"}, {Key: "x-stream-filter", Value: "a"}}
 	last := reader("ann", "next", "a")
 	for name, c := range map[string]struct {
 		stored    Row
@@ -23,6 +24,7 @@ func TestAReaderTakesNoPositionFromWhichAnotherWouldSkipMessages(t *testing.T) {
 		"a reader beside it":          {Row{Reader: last, Active: 1}, last, "2", false},
 		"a start on its connection":   {Row{Reader: last, EndedBy: connection}, last, "1", false},
 		"another user":                {Row{Reader: last}, reader("bob", "next", "a"), "2", true},
+		"another filter":              {Row{Reader: ReaderOf("ann", filtered, "a")}, last, "2", true},
 		"another start":               {Row{Reader: last}, reader("ann", "last", "a"), "2", false},
 		"an offset of another reader": {Row{Reader: last}, reader("ann", int64(5), "b"), "2", false},
 		"an offset of its own":        {Row{Reader: last}, reader("ann", int64(5), "a"), "1", false},

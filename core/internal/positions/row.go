@@ -49,6 +49,7 @@ func (p *Row) Code(c *codec.Coder) {
 	if c.Tail(p.Reader != Reader{}) {
 		c.U64(&p.User)
 		c.U64(&p.Start)
+		c.U64(&p.Filter)
 		c.U64(&p.Tag)
 		c.Bools(&p.Fixed, &p.Counts)
 		c.U64(&p.EndedBy)

@@ -72,6 +72,9 @@ func (r *Reader) Await(wake func()) bool {
 // stream. Their records are valid until the next call.
 func (r *Reader) Next(limit int) ([]message.Numbered, error) {
 	r.list = r.list[:0]
+	if err := r.passRemoved(); err != nil {
+		return nil, err
+	}
 	for len(r.list) < limit {
 		if len(r.block) == 0 {
 			more, err := r.nextBlock(len(r.list) > 0)
@@ -99,6 +102,19 @@ func (r *Reader) Next(limit int) ([]message.Numbered, error) {
 		r.first++
 	}
 	return r.list, nil
+}
+
+// passRemoved moves a reader past the messages that were removed since its last call. Its buffer and its open file would
+// otherwise deliver them, also after an erasure.
+func (r *Reader) passRemoved() error {
+	r.stream.mu.Lock()
+	from := r.stream.from
+	r.stream.mu.Unlock()
+	if r.silent || r.of == nil || r.next >= from {
+		return nil
+	}
+	r.next, r.block, r.rest = from, nil, nil
+	return r.leave()
 }
 
 // repair turns the damaged block into a gap to fetch from another node. It returns damage if this

@@ -39,7 +39,9 @@ func Remove(ctx context.Context, list []*Backup, ids []string, force bool) (remo
 		if b.State == Unfinished {
 			return nil, fmt.Errorf("backup %s may be in progress: wait for it, or add --force", b.ID)
 		}
-		replaces := func(x *Backup) bool { return !slices.Contains(gone, x) && x.follows(ctx, b, list) && x.intact(ctx) == nil }
+		replaces := func(x *Backup) bool {
+			return !slices.Contains(gone, x) && x.follows(ctx, b, list) && x.intact(ctx) == nil
+		}
 		if !slices.ContainsFunc(list, replaces) {
 			return nil, fmt.Errorf("no later intact backup would replace %s: take one first, or add --force", b.ID)
 		}

@@ -282,7 +282,7 @@ func TestRemovedContentLeavesAnIdlePairWithinAnHourAfterTheWindow(t *testing.T) 
 		n, m := p.primary.contact(), newMarked(p.primary)
 		m.plantTwice(n)
 		time.Sleep(window - time.Minute)
-		m.wantEverywhere(w.Nodes()) // the history keeps its promise too
+		m.wantEverywhere(w.Nodes())  // the history keeps its promise too
 		time.Sleep(35 * time.Minute) // the rest of the hour is for a longer window's step, and for the work
 		m.wantNowhere(w.Nodes()...)
 		m.wantTheRest(n)

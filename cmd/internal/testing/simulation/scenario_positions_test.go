@@ -334,7 +334,10 @@ func TestANamedReaderGetsARequeuedMessageAgain(t *testing.T) {
 		deliveries, got := c.readAs("careful", nil), ""
 		for range 5 {
 			d := nextFrom(w, "a message", deliveries)
-			if got += string(d.Body); got == "ab" {
+			if got += string(d.Body); d.Redelivered != (len(got) > 3) {
+				w.Errorf("after %s, redelivered is %t", got, d.Redelivered)
+			}
+			if got == "ab" {
 				w.Must("requeue", d.Reject(true))
 			} else {
 				w.Must("acknowledge", d.Ack(false))
@@ -342,6 +345,21 @@ func TestANamedReaderGetsARequeuedMessageAgain(t *testing.T) {
 		}
 		if p := n.positionOf("careful"); got != "abcbc" || p.Lag != 0 {
 			w.Errorf("the reader gets %s, and its position is %+v", got, p)
+		}
+	})
+}
+
+func TestAHungReaderLosesItsTurn(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		n := startSiteOfGroups(w, 1, 1).contact()
+		c := n.openClient("")
+		c.declare("stream", streamName)
+		c.store(streamName, "job")
+		nextFrom(w, "the job", c.readAs("worker", amqp.Table{"x-consumer-timeout": 5000}))
+		began := time.Now()
+		nextFrom(w, "the job at the spare", n.openClient("").readAs("worker", nil))
+		if waited := time.Since(began); waited < 4*time.Second || waited > 7*time.Second {
+			w.Errorf("the spare has waited for %v", waited)
 		}
 	})
 }
