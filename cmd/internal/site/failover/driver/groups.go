@@ -113,17 +113,27 @@ func progressOf(r *groups.Replica, _ struct{}) (p groupProgress, err error) {
 	return p, nil
 }
 
+// manualWait limits AwaitStandby without automatic failover. An operator must then be able to change the modes, or to
+// restore a vhost, while the standby is away.
+const manualWait = 2 * time.Second
+
 // AwaitStandby returns once the standby has everything that this node has applied or has seen
 // applied elsewhere, or at once if confirms do not wait for it. The error is that of ctx.
 func (d *Driver) AwaitStandby(ctx context.Context) error {
 	set := d.o.Groups
-	mayWait := func(id uint64) bool {
-		l := set.Link(id)
-		return l.Guard.On() || waits(l)
+	if s, _ := d.snapshot(); s.On() || slices.ContainsFunc(set.All(), func(id uint64) bool { return set.Link(id).Guard.On() }) {
+		return d.awaitGroups(ctx)
 	}
-	if s, _ := d.snapshot(); !s.On() && !slices.ContainsFunc(set.All(), mayWait) {
-		return nil
+	if waits(d.governing(groups.System)) {
+		limited, cancel := context.WithTimeout(ctx, manualWait)
+		defer cancel()
+		_ = d.awaitGroups(limited) // another problem reports the absent standby
 	}
+	return nil
+}
+
+func (d *Driver) awaitGroups(ctx context.Context) error {
+	set := d.o.Groups
 	for ids := set.All(); len(ids) > 0; task.Sleep(ctx, stepInterval) {
 		if err := ctx.Err(); err != nil {
 			return err
