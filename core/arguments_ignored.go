@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/understudy-mq/understudy/core/internal/lists"
 	"github.com/understudy-mq/understudy/core/internal/settings"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
@@ -60,28 +61,13 @@ func onlyBroker(exchange string) string { return "only the broker publishes to '
 // setQueue adds a queue to the list, or removes it.
 func (list *ignoring) setQueue(q *queue, ignores bool) {
 	at, there := searchQueue(list.queues, q.ID)
-	list.queues = withElement(list.queues, q, at, there, ignores)
+	list.queues = lists.With(list.queues, q, at, there, ignores)
 }
 
 // setExchange adds an exchange to the list, or removes it.
 func (list *ignoring) setExchange(x *exchange, ignores bool) {
 	at, there := slices.BinarySearchFunc(list.exchanges, x, func(a, b *exchange) int { return strings.Compare(a.Name, b.Name) })
-	list.exchanges = withElement(list.exchanges, x, at, there, ignores)
-}
-
-// withElement returns a sorted list with or without an element. at and there are the result of a
-// search for it.
-func withElement[T any](list []T, element T, at int, there, wanted bool) []T {
-	switch {
-	case wanted && !there:
-		return slices.Insert(list, at, element)
-	case !wanted && there && at == 0: // a change of a policy removes all in this order
-		clear(list[:1])
-		return list[1:]
-	case !wanted && there:
-		return slices.Delete(list, at, at+1)
-	}
-	return list
+	list.exchanges = lists.With(list.exchanges, x, at, there, ignores)
 }
 
 // IgnoredArguments returns up to 16 objects that ask for something that the broker does not do.

@@ -32,6 +32,7 @@
 //   - ready, ledger: a queue's ready messages and priority lanes; a channel's deliveries in flight
 //   - grouping, groupkey: a queue's index of message groups; the key of a message's group
 //   - codec, packed: the encoding of rows; compact tables for the rows of a backlog
+//   - overtake: whether a command may pass one that waits
 //   - timerheap, logref: the order of deadlines; the counts of references to the log
 //   - restoreplan, arrival, sizes: the items of a restore; the estimated ages of a fragment's messages; sums of bytes
 //   - effect, positions, lineage: the effects and their encodings; the positions of streams; names of messages across promotions

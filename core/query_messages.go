@@ -27,6 +27,26 @@ func (m *View) Messages(vhost, queue string, from, limit int) (list []MessageInf
 	return list, q.ready.Len(), true
 }
 
+// Overdue lists the queues that still have a ready message that expired before a time (Unix ms). It examines up to limit
+// queues and messages.
+func (m *View) Overdue(vhost string, before int64, at *Place, limit int) (names []string) {
+	queues := m.queuesOf(vhost)
+	from, _ := placeIn(queues, at.id)
+	for _, q := range queues[from:] {
+		if q.number() != at.id {
+			at.id, at.in = q.number(), 0
+		}
+		if q.notes.FindExpired(&q.ready, before, &at.in, &limit) {
+			names = append(names, q.Name)
+		}
+		if limit <= 0 {
+			return names
+		}
+	}
+	at.ended = true
+	return names
+}
+
 // LastMessage is the number of a vhost's newest message.
 func (m *View) LastMessage(vhost string) uint64 {
 	if v := m.vhost[vhost]; v != nil {
@@ -91,10 +111,13 @@ type DeliveryInfo struct {
 
 // Held is a filter for Deliveries. The zero value selects all.
 type Held struct {
-	Queue   string // "" for any
+	Queue   string // "" for any, or DeletedQueues
 	Session uint64 // 0 for any
 	Before  int64  // only deliveries made before this time (Unix ms); 0 for any
 }
+
+// DeletedQueues selects the deliveries whose queue was deleted. No queue can have this name.
+const DeletedQueues = "\n"
 
 // Deliveries lists a vhost's deliveries that await a settlement, by session, channel and tag. It
 // examines up to limit sessions, channels and deliveries.
@@ -169,6 +192,9 @@ func (s *session) holds(of *Held, at *Place, limit *int, list *[]DeliveryInfo) b
 func (h *channel) delivery(tag uint64, queue string) (DeliveryInfo, bool) {
 	s, r := h.session, h.flight.Get(tag)
 	q := s.vhost.queue[r.Queue]
+	if q == nil && queue == DeletedQueues {
+		return DeliveryInfo{User: s.User, Connection: s.Connection, Session: s.Key}, true
+	}
 	if r.Flags&flagNoAck != 0 || q == nil || (queue != "" && q.Name != queue) {
 		return DeliveryInfo{}, false
 	}

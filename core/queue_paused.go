@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/lists"
 )
 
 // pausedListed is the number of a group's paused queues that are reported.
@@ -16,7 +17,7 @@ type PausedQueue struct{ Vhost, Queue string }
 // setPaused updates the vhost's list of paused queues, which is derived state.
 func (v *vhost) setPaused(q *queue, paused bool) {
 	at, there := slices.BinarySearchFunc(v.pausedQueues, q.ID, func(x *queue, id uint32) int { return cmp.Compare(x.ID, id) })
-	v.pausedQueues = withElement(v.pausedQueues, q, at, there, paused)
+	v.pausedQueues = lists.With(v.pausedQueues, q, at, there, paused)
 }
 
 // PausedQueues returns at most 16 of the paused queues.

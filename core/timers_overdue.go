@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/annotation"
+	"github.com/understudy-mq/understudy/core/internal/overtake"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -175,29 +176,7 @@ func (v *vhost) followsHeld(later entry.Command, steps *int) bool {
 		return true
 	}
 	*steps += len(v.held) * stepsVisit
-	return slices.ContainsFunc(v.held, func(x *deferredCommand) bool { return undoes(x.decoded, later) })
-}
-
-// undoes reports whether a held command could take back the effect of a later one.
-func undoes(held, later entry.Command) bool {
-	same := func(a, b *entry.Binding) bool {
-		return a.Source == b.Source && a.Destination == b.Destination && a.Key == b.Key
-	}
-	switch x := later.(type) {
-	case *entry.QueueBind:
-		end, ok := held.(*entry.QueueUnbind)
-		return ok && same(&end.Binding, &x.Binding)
-	case *entry.ExchangeBind:
-		end, ok := held.(*entry.ExchangeUnbind)
-		return ok && same(&end.Binding, &x.Binding)
-	case *entry.QueueDeclare:
-		end, ok := held.(*entry.QueueDelete)
-		return ok && end.Name == x.Name
-	case *entry.ExchangeDeclare:
-		end, ok := held.(*entry.ExchangeDelete)
-		return ok && end.Name == x.Name
-	}
-	return held.Kind() == entry.KindQueuePurge // most other commands can publish or requeue a message
+	return slices.ContainsFunc(v.held, func(x *deferredCommand) bool { return overtake.Undoes(x.decoded, later) })
 }
 
 // lateness returns for how many milliseconds the broker has delayed a dead letter or a delayed message that is

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/lists"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -87,7 +88,7 @@ func (q *queue) doneWithReports() bool {
 // indexReportQueue adds a queue to its vhost's report queues, or removes it.
 func (v *vhost) indexReportQueue(q *queue, holds bool) {
 	at, there := searchQueue(v.reportQueues, q.ID)
-	v.reportQueues = withElement(v.reportQueues, q, at, there, holds)
+	v.reportQueues = lists.With(v.reportQueues, q, at, there, holds)
 }
 
 func (m *Machine) setReportAccess(q *queue, to reportAccess) {

@@ -64,6 +64,9 @@ func (g *group) dispatch(list []Event) {
 			}
 			continue
 		}
+		if e.Kind == core.EffectReply && !e.Unsynced && len(s.unsynced) == 0 { // a held reply passes here again
+			s.noteReply(e)
+		}
 		if s.disconnected && e.Kind != core.EffectDetached {
 			continue
 		}

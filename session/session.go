@@ -200,6 +200,7 @@ func (s *Session) DoValidated(cmd entry.Addressed) {
 	if s.access != nil && s.external != nil {
 		s.external.note(cmd)
 	}
+	s.noteUnanswered(cmd)
 	if s.fragments != nil && s.acrossFragments(cmd) {
 		return
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -47,8 +48,8 @@ without waiting for the end of the history's window. No message is removed, and 
 All vhosts lose their message history, and each node may rewrite its waiting messages once.
 
 Run it at the primary. The nodes continue if the command is interrupted, and a node that is down erases
-when it returns. The exit code is 1 unless every node is done and has no safety copy. Backups are
-only listed: see "understudy backup remove".`
+when it returns. The exit code is 1 unless every node is done and has no safety copy, and no expired
+message or delivery of a deleted queue was still held. Backups are only listed: see "understudy backup remove".`
 	f := cmd.Flags()
 	f.BoolVar(&yes, "yes", false, "erase without asking")
 	f.BoolVar(&dry, "dry-run", false, "only show what an erasure would cost")
@@ -114,7 +115,7 @@ func printErasure(out io.Writer, e api.Erasure) error {
 		header = []string{"SITE", "NODE", "STATE", "HISTORY TO LOSE", "DATA TO REWRITE", "NOTE"}
 	}
 	var rows [][]any
-	var notes []string
+	notes := slices.Clone(e.Remaining)
 	for _, s := range e.Sites {
 		for _, n := range s.Nodes {
 			row := []any{cmp.Or(s.Name, s.Cluster), cmp.Or(n.Node, "all"), n.State, "", "", n.Activity}
@@ -162,6 +163,9 @@ func leftByErasure(e api.Erasure) error {
 	if len(unfinished) > 0 {
 		return fmt.Errorf("the content is not yet erased on %s. That continues by itself: see understudy erase --status",
 			strings.Join(unfinished, ", "))
+	}
+	if len(e.Remaining) > 0 {
+		return errors.New("some messages were still held, so their content remains: release them as the output says, and erase again")
 	}
 	if len(keeping) > 0 {
 		return fmt.Errorf("the safety copies on %s may have the content, and messages that exist nowhere else: "+

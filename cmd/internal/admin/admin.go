@@ -146,9 +146,7 @@ const (
 // New makes a Handler.
 func New(o Options) *Handler {
 	h := &Handler{o: o, asks: make(chan struct{}, 1)}
-	routes := slices.Concat(h.apiRoutes(), h.accountRoutes(),
-		h.linkRoutes(), h.failoverRoutes(), h.rejoinRoutes(), h.upgradeRoutes(), h.encryptionRoutes())
-	secured := h.authenticated(h.auditDenials(h.replicated(h.withReader(routes))))
+	secured := h.authenticated(h.auditDenials(h.replicated(h.withReader(h.recordChanges(h.securedRoutes())))))
 	open := h.openRoutes()
 	debug := loopbackOnly(profiles())
 	h.root = http.NewCrossOriginProtection().Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -220,6 +218,12 @@ func (h *Handler) openRoutes() router {
 		{"GET", "/static/{file}", page.Serve},
 		{"GET", "/static/vendor/{file}", page.Serve},
 	}...)
+}
+
+// securedRoutes need a login.
+func (h *Handler) securedRoutes() router {
+	return slices.Concat(h.apiRoutes(), h.accountRoutes(),
+		h.linkRoutes(), h.failoverRoutes(), h.rejoinRoutes(), h.upgradeRoutes(), h.encryptionRoutes())
 }
 
 func (h *Handler) apiRoutes() router {

@@ -27,6 +27,7 @@ import (
 
 // fake is a node with a fixed state.
 type fake struct {
+	records      []audit.Event
 	queues       []api.Queue
 	globals      []api.GlobalParameter
 	groups       []api.Group
@@ -119,7 +120,9 @@ func (f *fake) LoginAttempts(_ context.Context, node string) ([]api.LoginAttempt
 }
 func (f *fake) AwaitRecords(context.Context) error { return nil }
 
-func (f *fake) Record(context.Context, audit.Event) {}
+func (f *fake) Record(ctx context.Context, e audit.Event) {
+	f.records = append(f.records, audit.CallerOf(ctx).Did(e))
+}
 
 func (f *fake) AddMember(_ context.Context, _ string, m api.NewMember) error {
 	id, address := m.ID, m.Address

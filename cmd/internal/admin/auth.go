@@ -48,7 +48,7 @@ func (h *Handler) authenticated(next http.Handler) http.Handler {
 // the audit log's principal come from the context.
 func by(r *http.Request, caller api.Whoami) *http.Request {
 	ctx := auth.NewContext(r.Context(), caller.External)
-	ctx = audit.NewContext(ctx, audit.Caller{Principal: caller.Principal(), Peer: strings.TrimPrefix(r.RemoteAddr, "@")}) // "@" is a socket
+	ctx = audit.Watch(ctx, audit.Caller{Principal: caller.Principal(), Peer: strings.TrimPrefix(r.RemoteAddr, "@")}) // "@" is a socket
 	return r.WithContext(context.WithValue(ctx, callerKey{}, caller))
 }
 

@@ -77,7 +77,7 @@ func (h *Handler) importDefinitions(w http.ResponseWriter, r *http.Request) {
 	}
 	var preview api.ImportPreview
 	var leftOut definitions.Faults
-	dry := asked(r, "dry-run")
+	dry := isDryRun(r)
 	skip := asked(r, "skip-refused")
 	if dry {
 		preview, err = h.on(r).Definitions.PreviewDefinitions(vhost, skip, sources...)

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
@@ -167,7 +168,7 @@ func (h *Handler) strictQuery(w http.ResponseWriter, r *http.Request, known ...s
 
 // unclearDryRun writes 400 and returns true if the parameter dry-run is neither true nor false.
 func unclearDryRun(w http.ResponseWriter, r *http.Request, query url.Values) bool {
-	unclear := query.Has("dry-run") && !asked(r, "dry-run") && query.Get("dry-run") != "false"
+	unclear := query.Has("dry-run") && !isDryRun(r) && query.Get("dry-run") != "false"
 	if unclear {
 		fail(w, http.StatusBadRequest, "bad_request", "dry-run must be true or false")
 	}
@@ -209,10 +210,22 @@ func (h *Handler) getMessages(w http.ResponseWriter, r *http.Request) {
 	if q.Requeue != nil && !bool(*q.Requeue) {
 		q.AckMode = api.AckRemove
 	}
+	removes := q.AckMode != api.AckRequeue && q.AckMode != api.RejectRequeue
+	if !removes {
+		audit.Unchanged(r.Context())
+	}
 	rows, err := h.on(r).Messages.GetMessages(r.Context(), caller(r).Name, vhost, r.PathValue("name"), q)
 	if err != nil {
 		made(w, true, err)
 		return
+	}
+	if len(rows) == 0 {
+		audit.Unchanged(r.Context())
+	} else if removes {
+		h.o.Cluster.Record(r.Context(), audit.Event{
+			Event: "messages_taken", By: caller(r).Name, Principal: caller(r).Principal(),
+			Vhost: vhost, Text: r.PathValue("name"), Count: len(rows),
+		})
 	}
 	answer(w, http.StatusOK, rows)
 }
@@ -225,7 +238,7 @@ func (h *Handler) moveMessages(w http.ResponseWriter, r *http.Request) {
 	if !ok || (!lists && !decodeStrictly(w, r, &x)) || unclearDryRun(w, r, r.URL.Query()) {
 		return
 	}
-	moved, err := h.on(r).Messages.MoveMessages(r.Context(), caller(r).Name, vhost, r.PathValue("name"), x, lists || asked(r, "dry-run"))
+	moved, err := h.on(r).Messages.MoveMessages(r.Context(), caller(r).Name, vhost, r.PathValue("name"), x, lists || isDryRun(r))
 	if err != nil {
 		made(w, true, err)
 		return

@@ -55,7 +55,7 @@ func (h *Handler) repair(action api.RepairAction) http.HandlerFunc {
 		if !ok || unclearDryRun(w, r, query) || !decodeSelection(w, r, &x) {
 			return
 		}
-		result, err := h.on(r).Messages.RepairMessages(r.Context(), caller(r).Name, vhost, action, x, asked(r, "dry-run"))
+		result, err := h.on(r).Messages.RepairMessages(r.Context(), caller(r).Name, vhost, action, x, isDryRun(r))
 		switch {
 		case err != nil:
 			made(w, true, err)

@@ -84,7 +84,7 @@ func (h *Handler) deleteRetained(w http.ResponseWriter, r *http.Request) {
 	if unclearDryRun(w, r, query) {
 		return
 	}
-	deleted, err := h.on(r).Messages.DeleteRetained(r.Context(), caller(r).Name, vhost, x, asked(r, "dry-run"))
+	deleted, err := h.on(r).Messages.DeleteRetained(r.Context(), caller(r).Name, vhost, x, isDryRun(r))
 	if err != nil {
 		made(w, true, err)
 		return

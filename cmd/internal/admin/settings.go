@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
@@ -34,6 +35,9 @@ func (h *Handler) reload(w http.ResponseWriter, r *http.Request) {
 	var q api.Reload
 	if r.ContentLength != 0 && !decodeStrictly(w, r, &q) {
 		return
+	}
+	if q.DryRun {
+		audit.Unchanged(r.Context())
 	}
 	results, err := h.o.Settings.Reload(r.Context(), q, caller(r).Name)
 	if err == nil {

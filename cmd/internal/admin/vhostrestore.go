@@ -3,12 +3,16 @@ package admin
 import (
 	"net/http"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
 func (h *Handler) beginVhostRestore(w http.ResponseWriter, r *http.Request) {
 	var x api.NewVhostRestore
 	if decodeStrictly(w, r, &x) {
+		if x.DryRun {
+			audit.Unchanged(r.Context())
+		}
 		done(w, h.on(r).Vhosts.BeginVhostRestore(r.Context(), caller(r).Name, r.PathValue("vhost"), x))
 	}
 }

@@ -6,6 +6,9 @@ import "time"
 type Erasure struct {
 	Requested time.Time     `json:"requested,omitzero"` // zero if there was no request
 	Sites     []SiteErasure `json:"sites"`              // this site first
+	// Remaining names up to 20 places that still held expired messages, or those of a deleted queue, at the request.
+	// Their content is not erased. Each text has the remedy.
+	Remaining []string `json:"remaining,omitempty"`
 	// Backups are the automatic backups that began before the request, or all of them for an estimate.
 	// They are listed only with backups=true.
 	Backups      []EarlierBackup `json:"backups,omitempty"`

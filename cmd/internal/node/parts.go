@@ -127,6 +127,8 @@ func (n *Node) newBroker() *session.Broker {
 		Logger:         n.log,
 		Access:         n.accounts.Registry(),
 		DeniedTo:       n.denied,
+		Removed:        n.removed,
+		Ready:          n.countReady,
 		OwnedElsewhere: n.lookups.UsageElsewhere,
 		VhostHome:      n.VhostHome,
 		Starting:       func() bool { return !n.formed.Load() && !n.groups.IsStandby() },

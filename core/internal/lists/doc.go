@@ -1,4 +1,4 @@
-// Package lists removes elements from slices in place.
+// Package lists edits slices in place.
 //
 // Guarantees: no removed element stays referenced behind a slice's end.
 //

@@ -1,5 +1,7 @@
 package lists
 
+import "slices"
+
 // Divide splits the elements of list[from:] by route: those for which it returns stays are kept,
 // and those for which it returns goes are appended to others.
 func Divide[T any](list *[]T, from int, others *[]T, route func(*T) (stays, goes bool)) {
@@ -30,4 +32,19 @@ func Take[T any](list *[]*T, at int) *T {
 		return nil
 	}
 	return moved
+}
+
+// With returns a sorted list with or without an element. at and there are the result of a
+// search for it.
+func With[T any](list []T, element T, at int, there, wanted bool) []T {
+	switch {
+	case wanted && !there:
+		return slices.Insert(list, at, element)
+	case !wanted && there && at == 0: // a change of a policy removes all in this order
+		clear(list[:1])
+		return list[1:]
+	case !wanted && there:
+		return slices.Delete(list, at, at+1)
+	}
+	return list
 }

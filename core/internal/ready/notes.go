@@ -387,3 +387,31 @@ func (l *Notes) Load(p *Pool, id uint32, notes []Note) {
 	l.n += c.live
 	l.lastID = max(l.lastID, id)
 }
+
+// FindExpired reports whether lanes have a message with a number above after that expired before a time. It advances after,
+// and reduces limit by its work. Unless that is used up, the search is complete.
+func (l *Notes) FindExpired(lanes *Lanes, before int64, after *uint64, limit *int) bool {
+	*limit--
+	for x := range l.After(*after) {
+		*after = x.Number
+		*limit--
+		if x.Expires != 0 && x.Expires < before && lanes.contains(x.Number) {
+			return true
+		}
+		if *limit <= 0 {
+			break
+		}
+	}
+	return false
+}
+
+func (l *Lanes) contains(number uint64) bool {
+	for i := range l.Count() {
+		if lane := l.Lane(i); lane.Len() > 0 {
+			if _, ok := lane.Find(number); ok {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -3,6 +3,7 @@ package audit
 import (
 	"cmp"
 	"context"
+	"sync/atomic"
 )
 
 // SystemPrefix starts the principals that are not users. No login backend has that name.
@@ -22,6 +23,8 @@ const (
 type Caller struct {
 	Principal string `json:"principal"`
 	Peer      string `json:"peer,omitempty"` // its address
+
+	recorded *atomic.Bool // see Watch; may be nil
 }
 
 type callerKey struct{}
@@ -39,6 +42,27 @@ func CallerOf(ctx context.Context) Caller {
 	return Caller{Principal: Node}
 }
 
+// Watch returns a context for one request, in which NeedsRecord works.
+func Watch(ctx context.Context, c Caller) context.Context {
+	c.recorded = new(atomic.Bool)
+	return NewContext(ctx, c)
+}
+
+// NeedsRecord reports whether no change was attributed to a request so far, and Unchanged was not called.
+func NeedsRecord(ctx context.Context) bool {
+	recorded := CallerOf(ctx).recorded
+	return recorded == nil || !recorded.Load()
+}
+
+// Unchanged notes that a watched request needs no record, because it changes nothing.
+func Unchanged(ctx context.Context) { CallerOf(ctx).settle() }
+
+func (c Caller) settle() {
+	if c.recorded != nil {
+		c.recorded.Store(true)
+	}
+}
+
 // PrincipalOf returns the principal of a request's caller.
 func PrincipalOf(ctx context.Context) string { return CallerOf(ctx).Principal }
 
@@ -46,6 +70,9 @@ func PrincipalOf(ctx context.Context) string { return CallerOf(ctx).Principal }
 func (c Caller) Did(e Event) Event {
 	e.Principal = c.Principal
 	e.Peer = cmp.Or(e.Peer, c.Peer)
+	if e.IsChange() {
+		c.settle()
+	}
 	return e
 }
 

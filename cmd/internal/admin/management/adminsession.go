@@ -21,8 +21,8 @@ const (
 	adminChannel     = 1
 )
 
-// isAdminSession reports whether a connection name is one of the admin API's. A republishing adds to it.
-func isAdminSession(connection string) bool { return strings.HasPrefix(connection, adminSessionName) }
+// IsAdminSession reports whether a connection name is one of the admin API's. A republishing adds to it.
+func IsAdminSession(connection string) bool { return strings.HasPrefix(connection, adminSessionName) }
 
 // adminSession is a broker session for a caller of the admin API. The same rules apply to it as to
 // an AMQP client's session.

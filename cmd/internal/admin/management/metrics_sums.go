@@ -25,7 +25,7 @@ func (c *Cluster) eachReportedChannel(visit func(*core.ChannelInfo)) {
 	for _, s := range c.groups.Statuses()[1:] {
 		reports := c.reportsOn(&s)
 		eachLocal(c, p, s.Group, (*core.View).Channels, func(h *core.ChannelInfo) {
-			if reports(h.Session.Node) && !isAdminSession(h.Session.Connection) {
+			if reports(h.Session.Node) && !IsAdminSession(h.Session.Connection) {
 				visit(h)
 			}
 		})

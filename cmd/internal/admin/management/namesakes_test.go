@@ -276,7 +276,7 @@ func TestARelayedChangeIsAuditedUnderItsUsersPrincipal(t *testing.T) {
 			t.Fatal(status, text)
 		}
 		l := getAs[[]api.AuditLine](t, n, "guest:guest", "/api/audit?count=1&changes=true")[0]
-		if l.Text != name || l.By != "app" || l.Principal != u.principal {
+		if !strings.HasPrefix(l.Text, name+": ") || l.By != "app" || l.Principal != u.principal {
 			t.Errorf("the change of %s has the line %+v", u.principal, l)
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
+	"fmt"
 	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/accounts"
@@ -74,7 +76,9 @@ func (c *Cluster) setPolicy(ctx context.Context, by string, cmd *entry.PolicySet
 	if err := cmp.Or(c.Err(), checkPolicyAuthor(author)); err != nil {
 		return err
 	}
-	what := audit.Event{Event: policyEvent("policy_set", cmd.Operator), By: by, Vhost: cmd.Vhost, Text: cmd.Name}
+	definition, _ := json.Marshal(jsontable.DecodeRaw(cmd.Definition)) // its values are JSON already
+	text := fmt.Sprintf("%s: %s, apply-to %s, priority %d, pattern %s", cmd.Name, definition, cmd.ApplyTo, cmd.Priority, cmd.Pattern)
+	what := audit.Event{Event: policyEvent("policy_set", cmd.Operator), By: by, Vhost: cmd.Vhost, Text: text}
 	isSet := func(c *Cluster) bool {
 		p, ok := c.policy(cmd.Operator, cmd.Vhost, cmd.Name)
 		return ok && p.Pattern == cmd.Pattern && p.ApplyTo == cmd.ApplyTo && p.Priority == cmd.Priority &&

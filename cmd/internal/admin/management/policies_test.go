@@ -59,8 +59,8 @@ func TestTheAuditLogNamesTheAuthorsOfPoliciesAndLimits(t *testing.T) {
 	}
 	record = regexp.MustCompile(`"peer":"127.0.0.1:\d+"`).ReplaceAll(record, []byte("PEER"))
 	for _, want := range []string{
-		`"event":"policy_set","by":"guest",PEER,"vhost":"/","text":"p"`,
-		`"event":"operator_policy_set","by":"guest",PEER,"vhost":"/","text":"o"`,
+		`"event":"policy_set","by":"guest",PEER,"vhost":"/","text":"p: {\"max-length\":7}, apply-to all, priority 0, pattern "`,
+		`"event":"operator_policy_set","by":"guest",PEER,"vhost":"/","text":"o: {\"max-length\":7}, `,
 		`"event":"policy_deleted","by":"guest",PEER,"vhost":"/","text":"p"`,
 		`"event":"vhost_limit","by":"guest",PEER,"vhost":"/","text":"max-queues: 9"`,
 	} {

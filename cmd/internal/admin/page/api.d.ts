@@ -742,6 +742,7 @@ declare namespace api {
   interface Erasure {
     requested: string;
     sites: SiteErasure[];
+    remaining?: string[];
     backups?: EarlierBackup[];
     backups_in?: string;
     backups_error?: string;

@@ -22,7 +22,7 @@ var encryptedNames = []string{
 	"audit.jsonl", "audit.jsonl.[0-9]", "definitions.loaded", "definitions.pending", "drill-report.json", "drill-success",
 	"last-backup.json", "link-pair", "link-seed", "link-seed.json", "link-seeds", "lost-tail-*.jsonl", "promotion.json",
 	"rejoin-export", "rejoin-next", "rejoin.json", "witness-unchecked", "awaits-snapshot", "primary-addresses.json",
-	"began-alone", "recovery-declined", "must-join", "open-peer-port", "erasure.json",
+	"began-alone", "recovery-declined", "must-join", "open-peer-port", "erasure.json", "erasure-round.json",
 }
 
 // exemptNames are the node's files that are never encrypted with the directory's keys.

@@ -1,6 +1,7 @@
 package trail
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -123,42 +124,76 @@ func (t *Trail) Last(limit int, since, before time.Time) (records []Record) {
 	return records
 }
 
-// keptSince returns the time before which a record would be removed again.
-func (t *Trail) keptSince() time.Time {
-	since := time.Now().Add(-Retention)
-	if beyond := t.beyond(BytesMax/2, 1); len(beyond) > 0 { // the records before may have been removed
-		var r Record
-		_ = json.Unmarshal([]byte(t.o.Groups.Parameter(beyond[0])), &r)
-		since = r.Time
+// keptSince returns, for each actor whose older records may have been displaced, the key up to which they would be removed again.
+func (t *Trail) keptSince() map[string]string {
+	since := map[string]string{}
+	for _, r := range t.beyond(BytesMax / 2) {
+		since[r.actor] = max(since[r.actor], r.key)
 	}
 	return since
 }
 
-// beyond returns the keys of up to limit records that are too old, or that newer ones of a size have displaced.
-func (t *Trail) beyond(bytes, limit int) (keys []string) {
+// share is a stored record's part of the log.
+type share struct {
+	key, actor string
+	bytes      int
+	depth      int // the bytes of this record and of its actor's newer ones
+}
+
+// beyond returns the records that are too old, and those that must go for the rest to fit into a size.
+func (t *Trail) beyond(bytes int) (gone []share) {
 	// A node's wrong clock cannot move the cluster's time, and so cannot empty the log.
 	oldest := keyAt(t.o.Groups.Now(groups.System).Add(-Retention))
+	var recent []core.ParameterInfo
+	excess := -bytes
 	t.stored(afterAll, func(p core.ParameterInfo) bool {
-		bytes -= len(p.Value)
-		if bytes < 0 || p.Name < oldest {
-			keys = append(keys, p.Name)
+		if p.Name < oldest {
+			gone = append(gone, share{key: p.Name})
+		} else {
+			recent = append(recent, p)
+			excess += len(p.Value)
 		}
-		return len(keys) < limit
+		return true
 	})
-	return keys
+	if excess <= 0 {
+		return gone
+	}
+	shares := make([]share, len(recent))
+	for i, p := range recent {
+		var e audit.Event
+		_ = json.Unmarshal([]byte(p.Value), &e) // store has encoded it
+		shares[i] = share{key: p.Name, actor: e.Principal, bytes: len(p.Value)}
+	}
+	return append(gone, displaced(shares, excess)...)
+}
+
+// displaced chooses records with at least excess bytes: each time the oldest one of the actor that holds the most. By age
+// alone, any user could erase the others' records by repeating a change. It takes the records newest first, and reorders them.
+func displaced(records []share, excess int) []share {
+	held := map[string]int{}
+	for i, r := range records {
+		held[r.actor] += r.bytes
+		records[i].depth = held[r.actor]
+	}
+	slices.SortFunc(records, func(a, b share) int { return cmp.Or(cmp.Compare(b.depth, a.depth), cmp.Compare(a.key, b.key)) })
+	n := 0
+	for ; n < len(records) && excess > 0; n++ {
+		excess -= records[n].bytes
+	}
+	return records[:n]
 }
 
 func (t *Trail) trim(ctx context.Context) error {
 	if !t.o.Groups.Leads(groups.System) || !t.commitsHere() {
 		return nil
 	}
-	for keys := range slices.Chunk(t.beyond(BytesMax, waitingMax), batchMax) {
+	for batch := range slices.Chunk(t.beyond(BytesMax), batchMax) {
 		var commands []byte
-		for _, key := range keys {
-			commands = entry.Append(commands, &entry.Parameter{Name: key})
+		for _, r := range batch {
+			commands = entry.Append(commands, &entry.Parameter{Name: r.key})
 		}
 		step, cancel := context.WithTimeout(ctx, commitTimeout)
-		err := t.o.Groups.Commit(step, groups.System, commands, func() bool { return !t.has(keys[len(keys)-1]) })
+		err := t.o.Groups.Commit(step, groups.System, commands, func() bool { return !t.has(batch[len(batch)-1].key) })
 		cancel()
 		if err != nil {
 			return task.Again

@@ -133,9 +133,9 @@ func (t *Trail) rereadFile() error {
 	if done {
 		return nil
 	}
-	since := t.keptSince()
+	oldest, since := time.Now().Add(-Retention), t.keptSince()
 	missing, err := t.o.Log.Last(waitingMax, func(e *audit.Event) bool {
-		return e.IsChange() && e.Time.After(since) && !t.has(keyOf(e))
+		return e.IsChange() && e.Time.After(oldest) && keyAt(e.Time) > since[e.Principal] && !t.has(keyOf(e))
 	})
 	for _, e := range slices.Backward(missing) {
 		t.add(e)

@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication"
@@ -28,6 +29,8 @@ const (
 	retryInterval = 10 * time.Second
 	// doneFile has the node's last finished request.
 	doneFile = "erasure.json"
+	// roundFile has the node's last regular round. Without it, each restart would postpone the next one.
+	roundFile = "erasure-round.json"
 )
 
 // Options connect a Service to its node.
@@ -86,23 +89,43 @@ func (s *Service) Tasks() []task.Task {
 // rounds is the state of the regular erasure.
 type rounds struct {
 	s       *Service
-	began   bool
-	sealed  uint64            // the last segment that the previous round has sealed
+	last    round
 	applied map[uint64]uint64 // by group, at the previous round
 	again   bool              // the next round has work even without new entries
+}
+
+// round is the content of roundFile.
+type round struct {
+	At     time.Time `json:"at"`
+	Sealed uint64    `json:"sealed"` // the last segment that it has sealed
+}
+
+func (r *rounds) save(x round) error {
+	r.last = x
+	text, _ := json.Marshal(x) // it has only a number and the present time
+	return r.s.o.Dir.Replace(roundFile, text)
+}
+
+// resume reads the last round of an earlier process. If there was none, the start counts as one, because it has sealed the log.
+func (r *rounds) resume() {
+	if text, err := r.s.o.Dir.ReadFile(roundFile); err == nil && json.Unmarshal(text, &r.last) == nil {
+		return
+	}
+	segments := r.s.o.Groups.Node().LogSegments()
+	_ = r.save(round{time.Now(), segments[len(segments)-1].ID - 1}) // the next round reports a disk that still fails
 }
 
 // step seals the log, and erases what the previous round has sealed. In between, a follower can still catch up from the log.
 func (r *rounds) step(ctx context.Context) (err error) {
 	node := r.s.o.Groups.Node()
-	if !r.began { // the start has sealed the log
-		r.began = true
-		segments := node.LogSegments()
-		r.sealed = segments[len(segments)-1].ID - 1
-		return nil
+	if r.last.At.IsZero() {
+		r.resume()
+	}
+	if passed := time.Since(r.last.At); passed >= 0 && passed < roundInterval { // a clock that was set back postpones nothing
+		return task.After(roundInterval - passed)
 	}
 	if node.Awaited() != nil { // the problem of the missing site is reported
-		return nil
+		return task.After(retryInterval) // after a start, every site is missing for a moment
 	}
 	applied := map[uint64]uint64{}
 	for _, status := range r.s.o.Groups.Statuses() {
@@ -116,14 +139,14 @@ func (r *rounds) step(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	overdue := r.sealed
-	r.sealed = last
+	this := round{time.Now(), last}
+	overdue := min(r.last.Sealed, last) // the log may have been replaced
 	if _, err := r.s.erase(ctx, overdue, func(string, bool) {}, false); err != nil {
 		return err
 	}
 	r.applied = applied
 	r.again = changed || r.s.o.Store.Postpones()
-	return nil
+	return r.save(this)
 }
 
 // erase removes the segments up to last from the log, and all removed content from the store, the streams and the
@@ -161,14 +184,17 @@ func (s *Service) obey(ctx context.Context) error {
 		return nil
 	}
 	waiting := func(reason string, lasting bool) {
-		state := api.ErasureWorking
-		if lasting {
-			state = api.ErasureBlocked
+		if lasting { // a site is away, which ownState reports only while it is true
+			reason = "waiting for another site"
 		}
-		s.waiting.Store(&api.NodeErasure{State: state, Activity: reason})
+		s.waiting.Store(&api.NodeErasure{State: api.ErasureWorking, Activity: reason})
 	}
 	if !s.hasReached(q) {
 		waiting("catching up with the removals", false)
+		return task.Again
+	}
+	if err := s.o.Groups.Node().Awaited(); err != nil {
+		waiting(err.Error(), true)
 		return task.Again
 	}
 	done, err := s.eraseNow(ctx, waiting)
@@ -178,7 +204,7 @@ func (s *Service) obey(ctx context.Context) error {
 		err = s.o.Dir.Replace(doneFile, text)
 	}
 	if err != nil {
-		waiting(err.Error(), true)
+		s.waiting.Store(&api.NodeErasure{State: api.ErasureBlocked, Activity: err.Error()})
 		task.Sleep(ctx, retryInterval)
 		return task.Again
 	}
@@ -224,9 +250,25 @@ func (s *Service) eraseNow(ctx context.Context, waiting replication.Waiting) (do
 
 func (s *Service) historySeconds() (longest int64) {
 	for _, r := range s.o.Groups.Locals() {
-		longest = max(longest, int64(s.o.Groups.Node().HistoryExtent(r.ID).Reach.Seconds()))
+		e := s.o.Groups.Node().HistoryExtent(r.ID)
+		if e.Cause == replication.HistoryWhole { // its reach is the whole window, however young the log is
+			e.Reach = min(e.Reach, s.o.Groups.Now(groups.System).Sub(time.UnixMilli(s.firstStamp())))
+		}
+		longest = max(longest, int64(e.Reach.Seconds()))
 	}
 	return longest
+}
+
+// firstStamp returns the time of the log's oldest entry in Unix ms, or 0 if that is unknown.
+func (s *Service) firstStamp() (stamp int64) {
+	node := s.o.Groups.Node()
+	_ = node.WalkSegment(node.LogSegments()[0], func(data []byte) error {
+		if stamp = entry.Stamp(data); stamp != 0 {
+			return fs.SkipAll
+		}
+		return nil
+	})
+	return stamp
 }
 
 // safetyCopies returns the paths of the files that may have messages, and that no erasure touches.

@@ -40,6 +40,8 @@ type request struct {
 	At      int64             `json:"at"` // Unix ms, by the cluster's clock; it identifies the request
 	Cluster string            `json:"cluster"`
 	After   map[uint64]uint64 `json:"after"` // by group: an entry of Cluster's log that follows every removal
+	// Remaining is for api.Erasure.
+	Remaining []string `json:"remaining,omitempty"`
 }
 
 func lastRequest(set *groups.Set) (q request) {
@@ -137,6 +139,11 @@ func (s *Service) newRequest(ctx context.Context) (q request, err error) {
 		if busy[id] {
 			return q, errors.New("purged or deleted messages are still being freed")
 		}
+		for _, v := range held[id] {
+			if err := q.findRemaining(ctx, set, id, v.Name); err != nil {
+				return q, fmt.Errorf("group %d: %w", id, err)
+			}
+		}
 	}
 	q.After, err = s.committed(ctx)
 	q.Cluster = set.ClusterID()
@@ -162,10 +169,11 @@ func (s *Service) Erasure(ctx context.Context, estimate, backups bool) api.Erasu
 	var e api.Erasure
 	var at int64
 	before := set.Now(groups.System)
-	if requested := Requested(set); !estimate && !requested.IsZero() {
-		e.Requested = requested
-		before = requested
-		at = requested.UnixMilli()
+	if q := lastRequest(set); !estimate && q.At != 0 {
+		e.Requested = time.UnixMilli(q.At).UTC()
+		e.Remaining = q.Remaining
+		before = e.Requested
+		at = q.At
 	}
 	e.Sites = []api.SiteErasure{{Cluster: set.ClusterID(), Nodes: s.states(ctx, at)}}
 	for _, site := range s.o.Sites() {
@@ -232,6 +240,9 @@ func (s *Service) ownState(q stateRequest) api.NodeErasure {
 		return api.NodeErasure{
 			State: api.ErasureDone, HistorySeconds: f.HistorySeconds, RewrittenBytes: f.RewrittenBytes, Kept: s.safetyCopies(),
 		}
+	}
+	if err := s.o.Groups.Node().Awaited(); err != nil { // a stored reason would advise to give up a site that has returned
+		return api.NodeErasure{State: api.ErasureBlocked, Activity: err.Error()}
 	}
 	if state := s.waiting.Load(); state != nil {
 		return *state

@@ -103,6 +103,8 @@ func TestTheAuditLogKeepsToItsSize(t *testing.T) {
 		running := n.process.started.Load()
 		const recordBytes = 20 << 10
 		e := audit.Event{Event: "large", Messages: slices.Repeat([]string{strings.Repeat("x", 1000)}, audit.MessagesMax)}
+		other := audit.NewContext(context.Background(), audit.Caller{Principal: "local:other"})
+		running.Management().Record(other, audit.Event{Event: "early"})
 		for e.Count = 1; e.Count <= trail.BytesMax/recordBytes+100; e.Count++ {
 			running.Management().Record(context.Background(), e)
 		}
@@ -115,6 +117,45 @@ func TestTheAuditLogKeepsToItsSize(t *testing.T) {
 		}
 		if bytes > trail.BytesMax || bytes < trail.BytesMax-2*recordBytes {
 			w.Errorf("the records have %d bytes", bytes)
+		}
+		if !slices.ContainsFunc(kept, func(p core.ParameterInfo) bool { return strings.Contains(p.Value, "local:other") }) {
+			w.Errorf("one actor has displaced the record of another")
+		}
+	})
+}
+
+func TestTheAuditLogHasTheRemovalsOfQueuesWithMessages(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		n := startSiteOfGroups(w, 1, 1).contact()
+		c := n.openClient("")
+		c.declare("classic", "empty", "answered", "unanswered", "http")
+		for _, queue := range []string{"answered", "unanswered", "http"} {
+			c.store(queue, "purged")
+			_, err := c.QueuePurge(queue, queue == "unanswered")
+			w.Must("purge", err)
+			c.store(queue, "deleted")
+		}
+		for _, queue := range []string{"empty", "answered", "unanswered"} {
+			_, err := c.QueueDelete(queue, false, false, queue == "unanswered")
+			w.Must("delete", err)
+		}
+		time.Sleep(time.Second)
+		n.mustSubmit(http.MethodDelete, "/api/queues/%2F/http", "")
+		for event, want := range map[string][]string{
+			"queue_purged":  {"answered 1 done", "unanswered 1 started", "http 1 done"},
+			"queue_deleted": {"answered 1 done", "unanswered 1 started", "DELETE /api/queues/%2F/http 0 done"},
+		} {
+			var got []string
+			for _, x := range n.changesAt(event) {
+				got = append(got, fmt.Sprint(x.Text, " ", x.Count, " ", x.Outcome))
+				if x.By != user || x.Vhost != "/" || !strings.Contains(x.Peer, ":") {
+					w.Errorf("the record %+v does not have its actor, vhost and address", x)
+				}
+			}
+			slices.Sort(got)
+			if !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+				w.Errorf("the records of %s are %q, want %q", event, got, want)
+			}
 		}
 	})
 }

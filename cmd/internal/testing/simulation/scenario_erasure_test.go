@@ -289,6 +289,77 @@ func TestRemovedContentLeavesAnIdlePairWithinAnHourAfterTheWindow(t *testing.T) 
 	})
 }
 
+func TestRestartsDoNotPostponeTheRegularErasure(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		s := startSiteOfGroups(w, 1, 1)
+		n, m := s.contact(), newMarked(s)
+		n.Config.HistoryHours = 0
+		c := n.openClient("")
+		c.declare("classic", "work")
+		c.store("work", m.newMark("purged"))
+		n.mustSubmit(http.MethodDelete, "/api/queues/%2F/work/contents", "")
+		m.wantEverywhere(w.Nodes())
+		for range 4 {
+			n.Stop()
+			n.Start()
+			time.Sleep(11 * time.Minute)
+		}
+		m.wantNowhere(n)
+	})
+}
+
+func TestAnErasureNamesTheMessagesThatAreStillHeld(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		s := startSiteOfGroups(w, 1, 1)
+		n, m := s.contact(), newMarked(s)
+		c := n.openClient("")
+		c.declare("classic", "deleted", "expiring")
+		c.store("deleted", m.newMark("unacknowledged"))
+		delivery := nextFrom(w, "a delivery", c.subscribe("deleted", false))
+		n.mustSubmit(http.MethodDelete, "/api/queues/%2F/deleted", "")
+		c.store("expiring", "head")
+		w.Must("publish with a TTL", c.Publish("", "expiring", false, false,
+			amqp.Publishing{Expiration: "100", Body: []byte(m.newMark("expired"))}))
+		time.Sleep(time.Second)
+		n.awaitSubmit(http.MethodPost, erasurePath, "")
+		w.Must("acknowledge", delivery.Ack(false))
+		n.mustSubmit(http.MethodDelete, "/api/queues/%2F/expiring/contents", "")
+		e := n.awaitErasure(api.ErasureDone)
+		if got := e.Remaining; len(got) != 2 || !strings.Contains(got[0], `"expiring"`) || !strings.Contains(got[1], "deleted queue") {
+			w.Errorf("the erasure names %q", got)
+		}
+		if got := e.Sites[0].Nodes[0].HistorySeconds; got > 600 {
+			w.Errorf("a new node has lost %d seconds of history", got)
+		}
+		n.awaitSubmit(http.MethodPost, erasurePath, "")
+		if got := n.awaitErasure(api.ErasureDone).Remaining; len(got) > 0 {
+			w.Errorf("the second erasure names %q", got)
+		}
+		m.wantNowhere(n)
+	})
+}
+
+func TestAnErasureStopsBlamingASiteOnceThatReturns(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		p := addLinkedSites(w, 1, 1, 1).start()
+		n, standby := p.primary.contact(), p.standby.contact()
+		standby.Kill()
+		time.Sleep(90 * time.Second)
+		n.awaitSubmit(http.MethodPost, erasurePath, "")
+		n.awaitErasure(api.ErasureBlocked, api.ErasureUnreachable)
+		standby.Start()
+		w.Await("the standby is connected", func() error {
+			if e := mustGet[api.Erasure](n, erasurePath); e.Sites[1].Nodes[0].State == api.ErasureUnreachable {
+				return fmt.Errorf("the erasure is %+v", e)
+			}
+			return nil
+		})
+		if got := mustGet[api.Erasure](n, erasurePath).Sites[0].Nodes[0]; got.State == api.ErasureBlocked {
+			w.Errorf("after the standby's return, the erasure is %+v", got)
+		}
+	})
+}
+
 func TestAnErasureWaitsForNodesAndSitesThatAreAway(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		p := addLinkedSites(w, 3, 1, 1)

@@ -1,0 +1,36 @@
+package node
+
+import (
+	"context"
+	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/session"
+)
+
+// removed records a client's deletion or purge of a queue in the audit log, without waiting for the disk.
+func (n *Node) removed(x session.Removal) {
+	if management.IsAdminSession(x.Connection) { // its request is recorded
+		return
+	}
+	peer, _, _ := strings.Cut(x.Connection, " -> ")
+	e := audit.Event{
+		Event: "queue_deleted", By: x.User, Principal: x.Principal, Peer: peer, Vhost: x.Vhost, Text: x.Queue, Count: x.Messages,
+	}
+	if x.Command == entry.KindQueuePurge {
+		e.Event = "queue_purged"
+	}
+	if x.Unconfirmed {
+		e.Outcome = audit.Started
+	}
+	n.audit.Note(e)
+}
+
+// countReady returns the number of a queue's ready messages.
+func (n *Node) countReady(ctx context.Context, group uint64, vhost, queue string) (int, error) {
+	q, err := groups.Queue.Ask(ctx, n.groups, group, groups.Object{Vhost: vhost, Name: queue})
+	return q.Value.Ready, err
+}
