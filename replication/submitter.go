@@ -279,6 +279,9 @@ func (s *submitter) applied(done []batch) {
 	s.latency.Store(int64(now.Sub(done[len(done)-1].sealed)))
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.err != nil { // a stopping node has dropped the batches while its group was applying them
+		return
+	}
 	for _, b := range done {
 		s.bytes -= len(b.commands)
 		s.bulk.applied(now, len(b.commands), b.bulk)

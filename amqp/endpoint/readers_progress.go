@@ -1,7 +1,6 @@
 package endpoint
 
 import (
-	"bytes"
 	"slices"
 	"time"
 
@@ -23,8 +22,7 @@ const (
 func (x *reader) begin(e *session.Event, s Session) {
 	c := e.Reading()
 	if c.Rewinds {
-		start := *e
-		start.Record = bytes.Clone(e.Record)
+		start := cloned(*e)
 		x.again = func(offset uint64) session.Reader { return s.Read(startingAt(start, offset)) }
 	}
 	x.timeout = time.Duration(c.TimeoutMillis) * time.Millisecond

@@ -1,6 +1,11 @@
 package endpoint
 
-import "time"
+import (
+	"bytes"
+	"time"
+
+	"github.com/understudy-mq/understudy/session"
+)
 
 // A reader that has named its position skips nothing. If its client requeues a message, it waits until all its deliveries are
 // settled, and then reads on from that message. Any other reader does not get that message again, as with RabbitMQ.
@@ -50,4 +55,10 @@ func (r *Readers) awaitsRewind(x *reader) bool {
 		x.waits.Store(false)
 	}
 	return offset != noneReturned && !ready
+}
+
+// cloned returns an event that does not keep its log entry in memory.
+func cloned(e session.Event) session.Event {
+	e.Record = bytes.Clone(e.Record)
+	return e
 }
