@@ -54,7 +54,11 @@ func (m *Machine) admitAttach(v *vhost, cmd *entry.AttachWill, c client) *sessio
 		m.endExactness(s)
 	}
 	if !s.resumedBy(x) {
-		return m.newSession(v, s, full)
+		s = m.newSession(v, s, full)
+		if s != nil && s.parks() && x.Expect == entry.ExpectNew {
+			s.forgetPositions(&m.context)
+		}
+		return s
 	}
 	m.resume(s, full)
 	return s

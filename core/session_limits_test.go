@@ -120,7 +120,10 @@ func TestAnAbandonedPositionOfASessionMakesRoom(t *testing.T) {
 	x.do(&entry.Attach{Vhost: "/", Key: "s", Expiry: 60}, &entry.ChannelOpen{Ref: own}, &entry.Qos{Ref: own, Prefetch: 1},
 		&entry.QueueDeclare{Ref: own, Name: "s", Durable: true, Arguments: table("x-queue-type", "stream")},
 		&entry.Consume{Ref: own, Queue: "s", Tag: "c"}, &entry.Detach{Ref: own})
-	x.each(positions.Max, func(i int) entry.Command { return &entry.PositionSet{Ref: ref, Stream: "s", Name: fmt.Sprint(i)} })
+	x.each(positions.Max-1, func(i int) entry.Command { return &entry.PositionSet{Ref: ref, Stream: "s", Name: fmt.Sprint(i)} })
+	own.Session++
+	x.do(&entry.Attach{Vhost: "/", Key: "next", Expiry: 60}, &entry.ChannelOpen{Ref: own}, &entry.Qos{Ref: own, Prefetch: 1},
+		&entry.Consume{Ref: own, Queue: "s", Tag: "c"})
 	x.reached(func(l *core.Limits) *core.Overrun { return &l.Bookmarks }, 1, "stream")
 }
 

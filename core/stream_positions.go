@@ -96,20 +96,42 @@ func (s *streamState) choosePosition(cx *context, h *channel, arguments []byte, 
 	if name != "" {
 		choice := positions.Choice{Slot: positions.Chosen}
 		if p := s.position(name); p != nil {
-			choice.From = &p.Row
+			choice.Alike = []*positions.Row{&p.Row}
 		}
 		return choice, positions.Reader{}
 	}
 	if h.Granted > 0 { // a link of AMQP 1.0
 		tag = ""
 	}
-	var own []*positions.Row
 	prefix, r := positions.Prefix(of.Key), positions.ReaderOf(of.principal(), t, tag)
+	return positions.Choose(prefix, s.positionsFrom(cx, prefix), r, of.connectionID()), r
+}
+
+// positionsFrom returns the positions whose names have a prefix.
+func (s *streamState) positionsFrom(cx *context, prefix string) (list []*positions.Row) {
 	for at, _ := s.searchPosition(prefix); at < len(s.positions) && strings.HasPrefix(s.positions[at].Name, prefix); at++ {
-		own = append(own, &s.positions[at].Row)
+		list = append(list, &s.positions[at].Row)
 	}
-	cx.steps += len(own) * stepsVisit
-	return positions.Choose(prefix, own, r, of.connectionID()), r
+	cx.steps += len(list) * stepsVisit
+	return list
+}
+
+// forgetPositions deletes the unused positions of a session's name, whose client wants to start afresh.
+func (s *session) forgetPositions(cx *context) {
+	if s.vhost.streams == 0 || !cx.has(feature.StreamPositions) {
+		return
+	}
+	prefix, user := positions.Prefix(s.Key), positions.ReaderOf(s.principal(), nil, "").User
+	for q := range s.vhost.queues.all() {
+		if cx.steps++; q.stream == nil {
+			continue
+		}
+		for _, p := range q.stream.positionsFrom(cx, prefix) {
+			if _, own := p.Numbered(prefix); own && p.User == user && p.Active == 0 && len(q.stream.named[p.Name]) == 0 {
+				q.stream.deletePosition(cx, q.stream.position(p.Name))
+			}
+		}
+	}
 }
 
 // connectionID identifies a named session's connection as its application sees it. It is not 0.
@@ -130,7 +152,7 @@ func (s *streamState) abandoned() (oldest *position) {
 	return oldest
 }
 
-// makeRoom precedes a new position. Clients with a new session id at each start would otherwise lock all new readers out.
+// makeRoom precedes a session's new position. Clients with a new session id at each start would otherwise be locked out.
 func (s *streamState) makeRoom(cx *context) {
 	if len(s.positions) >= positions.Max {
 		cx.steps += len(s.positions) * stepsVisit
@@ -140,8 +162,8 @@ func (s *streamState) makeRoom(cx *context) {
 }
 
 // refuseName refuses a position that the stream has no room for.
-func (s *streamState) refuseName(name string) (Code, string) {
-	if name == "" || len(s.positions) < positions.Max || s.position(name) != nil || s.abandoned() != nil {
+func (s *streamState) refuseName(name string, slot positions.Slot) (Code, string) {
+	if name == "" || len(s.positions) < positions.Max || s.position(name) != nil || (slot != positions.Chosen && s.abandoned() != nil) {
 		return CodeOK, ""
 	}
 	return CodePreconditionFailed, fmt.Sprintf("%s has its limit of %d positions: delete unused ones with `understudy positions delete`",
@@ -163,7 +185,7 @@ func (s *streamState) refuseSet(x *entry.PositionSet) (Code, string) {
 	case x.Offset > s.Next:
 		return CodePreconditionFailed, fmt.Sprintf("offset %d is beyond the stream's end, which is %d", x.Offset, s.Next)
 	}
-	return s.refuseName(x.Name)
+	return s.refuseName(x.Name, positions.Chosen)
 }
 
 func (m *Machine) applyPositionSet(x *entry.PositionSet) {
@@ -182,9 +204,6 @@ func (m *Machine) applyPositionSet(x *entry.PositionSet) {
 		return
 	}
 	s, cx := q.stream, &m.context
-	if s.position(x.Name) == nil {
-		s.makeRoom(cx)
-	}
 	p := s.setPosition(cx, x.Name, positions.Place{Offset: s.fromEnd(s.from(x.Offset))}) // the offset may be gone, or skipped
 	p.Missed, p.MissedAt = 0, 0
 	s.endTurn(cx, p)

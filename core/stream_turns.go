@@ -26,17 +26,20 @@ func (c *consumer) takePosition(cx *context) {
 	s := c.queue.stream
 	choice, reader := s.choosePosition(cx, c.channel, c.Arguments, c.Tag)
 	name := choice.Slot.Name(c.channel.session.Key, c.Arguments, c.Tag)
-	if code, _ := s.refuseName(name); name == "" || code != CodeOK {
+	if code, _ := s.refuseName(name, choice.Slot); name == "" || code != CodeOK {
 		return
 	}
 	p := s.position(name)
 	if p == nil {
 		s.makeRoom(cx)
 	}
-	if choice.From == nil {
-		p = s.setPosition(cx, name, c.Place)
-	} else if p == nil {
-		p = s.setPosition(cx, name, choice.From.Place)
+	if len(choice.Alike) == 0 {
+		p = s.setPosition(cx, name, positions.Earliest(c.Place, choice.Related))
+	} else if len(choice.Alike) > 1 {
+		earliest := positions.Earliest(p.Place, choice.Alike)
+		for _, row := range choice.Alike {
+			s.setPosition(cx, row.Name, earliest)
+		}
 	}
 	if reader != (positions.Reader{}) {
 		p.Reader, p.EndedBy = reader, 0

@@ -91,8 +91,10 @@ func (r *Readers) Discharge(transaction any, committed bool) {
 			delete(x.uncommitted, transaction)
 			r.noteMoved(x)
 			r.wake()
-			if !committed {
+			if !committed && x.again != nil {
 				x.returned = min(x.returned, lowest)
+			} else if !committed { // only its next reader can get those messages
+				x.noteUncommitted(x, lowest)
 			}
 			r.turns.add(x)
 		}

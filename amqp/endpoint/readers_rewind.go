@@ -57,8 +57,10 @@ func (r *Readers) awaitsRewind(x *reader) bool {
 	return offset != noneReturned && !ready
 }
 
-// cloned returns an event that does not keep its log entry in memory.
+// cloned returns a reader's start for its rewinds, which does not keep its log entry in memory. It begins with a search by
+// time, so that deleted messages do not count as missed again.
 func cloned(e session.Event) session.Event {
 	e.Record = bytes.Clone(e.Record)
+	e.Request = max(e.Request, 1)
 	return e
 }

@@ -1,10 +1,9 @@
 // Package positions has the rules for the places at which the readers of a stream continue. A position has a name, and
 // belongs to its stream. A client chooses that name, or the broker derives it from the reader's named session.
 //
-// Guarantees: a reader never gets a position of another reader if that could make one of them skip a message.
+// Guarantees: a session's reader continues no later than any position that may have been its own.
 //
-// Not guaranteed: that the readers of one session with equal arguments and new tags get their own positions back, unless
-// they start in the same order.
+// Not guaranteed: that it repeats nothing, if another reader of its session has equal arguments and their tags are new.
 //
 // Concurrency: none. The rules are part of the log's format.
 package positions

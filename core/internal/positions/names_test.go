@@ -35,7 +35,7 @@ func TestAReaderTakesNoPositionFromWhichAnotherWouldSkipMessages(t *testing.T) {
 		c.stored.Name = prefix + "1"
 		longer := &Row{Name: prefix + "1#9", Reader: c.reader}
 		got := Choose(prefix, []*Row{&c.stored, longer}, c.reader, connection)
-		if got.Slot.Name("k", nil, "") != prefix+c.want || (got.From != nil) != c.continues {
+		if got.Slot.Name("k", nil, "") != prefix+c.want || (len(got.Alike)+len(got.Related) > 0) != c.continues {
 			t.Errorf("%s gets %+v", name, got)
 		}
 	}
