@@ -443,6 +443,7 @@ func TestAnImmediateCloseReportsTheProgressOfStreamConsumers(t *testing.T) {
 		p.open(0)
 		p.session.stream = &three{}
 		p.conn.Events([]session.Event{{Kind: core.EffectReading, Channel: 1, Name: "a", Count: 10}})
+		time.Sleep(100 * time.Millisecond) // a reader begins after a pause
 		p.taken()
 		p.send(frame(1, &wire.BasicAck{Multiple: true}), frame(0, &wire.ConnectionClose{ReplyCode: 200}))
 		if told := p.session.told(); !slices.Contains(told, "Progress 1 a 3") {

@@ -59,7 +59,7 @@ func (s *Session) ask(cancelled <-chan struct{}, q exact.Query) *exact.Answer {
 
 // lookUp is ask for the front end's reading goroutine. It ends with the output, because a sidecar that closes the
 // connection must get the messages behind this query. It could otherwise neither deliver nor count them.
-func (s *Session) lookUp(q exact.Query) *exact.Answer {
+func lookUp(s *Session, q exact.Query) *exact.Answer {
 	defer s.app.ReadAhead()()
 	return s.ask(s.done, q)
 }
@@ -74,7 +74,7 @@ func (s *Session) confirms(q question, usual func(*exact.Answer) bool) (yes bool
 	if s.granted[q] {
 		return true, ""
 	}
-	a := s.lookUp(exact.Query{About: q.about, Name: q.name, Other: q.other})
+	a := lookUp(s, exact.Query{About: q.about, Name: q.name, Other: q.other})
 	if a != nil && !usual(a) {
 		return false, a.Text
 	}
@@ -107,7 +107,7 @@ func (s *Session) Forbids(rec *message.Record) string {
 // Look returns the functions with which the front end looks up objects.
 func (s *Session) Look() endpoint.Look {
 	ask := func(q exact.Query) *exact.Answer {
-		if a := s.lookUp(q); a != nil {
+		if a := lookUp(s, q); a != nil {
 			return a
 		}
 		s.GiveUp()

@@ -144,14 +144,14 @@ func (s *Session) Settle(channel uint16, outcome entry.Outcome, multiple bool, f
 
 // Progress implements endpoint.Session.
 func (s *Session) Progress(channel uint16, _ string, offset uint64) {
-	s.progress(channel, &exact.Command{Of: exact.KindProgress, Number: offset})
+	sendProgress(s, channel, &exact.Command{Of: exact.KindProgress, Number: offset})
 }
 
 // Note implements endpoint.Session. A link has only counts to add.
 func (s *Session) Note(x *entry.ReaderNote) {
 	var c exact.Coder
 	codeCounts(&c, x)
-	s.progress(x.Channel, &exact.Command{Of: exact.KindProgress, Name: string(c.Buf)})
+	sendProgress(s, x.Channel, &exact.Command{Of: exact.KindProgress, Name: string(c.Buf)})
 }
 
 func codeCounts(c *exact.Coder, x *entry.ReaderNote) {
@@ -160,7 +160,7 @@ func codeCounts(c *exact.Coder, x *entry.ReaderNote) {
 	exact.Small(c, &x.Settled)
 }
 
-func (s *Session) progress(channel uint16, x *exact.Command) {
+func sendProgress(s *Session, channel uint16, x *exact.Command) {
 	s.app.mu.Lock()
 	defer s.app.mu.Unlock()
 	s.add(func(dst []byte) []byte { return exact.AppendOn(dst, channel, x) })

@@ -1,6 +1,7 @@
 package positions
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/understudy-mq/understudy/core/message"
@@ -37,6 +38,15 @@ func TestAReaderTakesNoPositionFromWhichAnotherWouldSkipMessages(t *testing.T) {
 		got := Choose(prefix, []*Row{&c.stored, longer}, c.reader, connection)
 		if got.Slot.Name("k", nil, "") != prefix+c.want || (len(got.Alike)+len(got.Related) > 0) != c.continues {
 			t.Errorf("%s gets %+v", name, got)
+		}
+	}
+}
+
+func TestANameMustBeAShortText(t *testing.T) {
+	longest := strings.Repeat("x", NameBytes)
+	for name, valid := range map[string]bool{longest: true, longest + "x": false, "": false, "a\nb": false, "\xff": false, "ü /": true} {
+		if wrong := CheckName(name); (wrong == "") != valid {
+			t.Errorf("%q: %q", name, wrong)
 		}
 	}
 }

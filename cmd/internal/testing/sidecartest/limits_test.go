@@ -124,6 +124,8 @@ var testedElsewhere = map[string]string{
 	"size of one admin API response":                  "cmd/internal/admin TestRelayRefusesBridgesAndLongResponses",
 	"different publisher names (`x-pub-name`) in all": "core TestTheGroupRemembersABoundedNumberOfPublishes",
 	"deduplication ids of a group":                    "core TestDeduplicationIDsThatTheGroupEvictsAreCounted",
+	"positions of a stream":                           "core TestAStreamRefusesAPositionBeyondItsLimit",
+	"name of a position":                              "core/internal/positions TestANameMustBeAShortText",
 	"positions of ended stream readers":               "core TestAForgottenStreamPositionIsCounted",
 	"exact sessions of a user":                        "core TestAUserHasALimitedNumberOfKeptSessions",
 	"input and deliveries that a sidecar":             "cmd/internal/testing/sidecartest TestALossBeyondTheMemoryLimitIsReported",
