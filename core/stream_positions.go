@@ -123,7 +123,8 @@ func (s *session) forgetPositions(cx *context) {
 	}
 	prefix, user := positions.Prefix(s.Key), positions.ReaderOf(s.principal(), nil, "").User
 	for q := range s.vhost.queues.all() {
-		if cx.steps++; q.stream == nil {
+		cx.steps++
+		if q.stream == nil {
 			continue
 		}
 		for _, p := range q.stream.positionsFrom(cx, prefix) {

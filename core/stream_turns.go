@@ -82,7 +82,8 @@ func (s *streamState) passTurn(cx *context, p *position) {
 		return
 	}
 	for _, c := range s.named[p.Name] {
-		if cx.steps += stepsVisit; c.channel.session.attached() {
+		cx.steps += stepsVisit
+		if c.channel.session.attached() {
 			s.endTurn(cx, p)
 			s.beginTurn(cx, p, c)
 			c.tellReading(cx)

@@ -68,7 +68,8 @@ func TestCommandsAndPiecesAwaitTheTurnOfTheirVhost(t *testing.T) {
 	if err := s.Flush(); err != nil || g.bytes["/"] == 0 {
 		t.Errorf("a command has awaited %v: %v", g.bytes, err)
 	}
-	if s.Fragment(1, make([]byte, PieceBytes)); g.bytes["/"] < PieceBytes {
+	s.Fragment(1, make([]byte, PieceBytes))
+	if g.bytes["/"] < PieceBytes {
 		t.Errorf("a piece has awaited %v", g.bytes)
 	}
 }

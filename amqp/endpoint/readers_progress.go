@@ -166,7 +166,8 @@ func (r *Readers) report(x *reader, s Session) {
 		at = min(at, lowest)
 	}
 	if at > x.told {
-		if x.told = at; note.Turn == 0 {
+		x.told = at
+		if note.Turn == 0 {
 			s.Progress(channel, x.name, at)
 		} else {
 			note.Offset = at
@@ -200,7 +201,8 @@ func (r *Readers) settledUpTo(x *reader) uint64 {
 		for c.lent[at].to != b {
 			at++
 		}
-		if lowest = min(lowest, c.lent[at].offset); x.again == nil { // only a rewind across a resume puts a lower one later
+		lowest = min(lowest, c.lent[at].offset)
+		if x.again == nil { // only a rewind across a resume puts a lower one later
 			break
 		}
 	}

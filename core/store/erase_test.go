@@ -20,7 +20,8 @@ func filesWith(t *testing.T, fs vfs.FS, dir, text string) (names []string) {
 			continue // Pebble has just deleted it
 		}
 		content, err := io.ReadAll(f)
-		if f.Close(); err != nil {
+		f.Close()
+		if err != nil {
 			t.Fatal(err)
 		}
 		if bytes.Contains(content, []byte(text)) {

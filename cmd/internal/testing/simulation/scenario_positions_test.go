@@ -334,7 +334,8 @@ func TestANamedReaderGetsARequeuedMessageAgain(t *testing.T) {
 		deliveries, got := c.readAs("careful", nil), ""
 		for range 5 {
 			d := nextFrom(w, "a message", deliveries)
-			if got += string(d.Body); d.Redelivered != (len(got) > 3) {
+			got += string(d.Body)
+			if d.Redelivered != (len(got) > 3) {
 				w.Errorf("after %s, redelivered is %t", got, d.Redelivered)
 			}
 			if got == "ab" {
