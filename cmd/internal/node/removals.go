@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
-	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/session"
@@ -13,7 +13,7 @@ import (
 
 // removed records a client's deletion or purge of a queue in the audit log, without waiting for the disk.
 func (n *Node) removed(x session.Removal) {
-	if management.IsAdminSession(x.Connection) { // its request is recorded
+	if api.IsAdminSession(x.Connection) { // its request is recorded
 		return
 	}
 	peer, _, _ := strings.Cut(x.Connection, " -> ")

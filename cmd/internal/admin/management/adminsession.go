@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"strings"
 	"sync"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -17,12 +16,9 @@ import (
 
 // The connection name of the admin API's sessions, and the number of their only channel.
 const (
-	adminSessionName = "admin API"
+	adminSessionName = api.AdminSessionName
 	adminChannel     = 1
 )
-
-// IsAdminSession reports whether a connection name is one of the admin API's. A republishing adds to it.
-func IsAdminSession(connection string) bool { return strings.HasPrefix(connection, adminSessionName) }
 
 // adminSession is a broker session for a caller of the admin API. The same rules apply to it as to
 // an AMQP client's session.

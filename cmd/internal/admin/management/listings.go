@@ -287,7 +287,7 @@ func (c *Cluster) Consumers(vhost string) []api.Consumer {
 // Channels lists the channels of clients, those of the admin API's own sessions left out.
 func (c *Cluster) Channels(vhost string) []api.Channel {
 	clients := func(p *pace, vhost string) []core.ChannelInfo {
-		return slices.DeleteFunc(c.channels(p, vhost), func(h core.ChannelInfo) bool { return IsAdminSession(h.Session.Connection) })
+		return slices.DeleteFunc(c.channels(p, vhost), func(h core.ChannelInfo) bool { return api.IsAdminSession(h.Session.Connection) })
 	}
 	return gather(c, vhost, clients, func(h core.ChannelInfo) api.Channel {
 		s := &h.Session

@@ -189,7 +189,7 @@ func (c *Cluster) reportedChannels(vhost string) []core.ChannelInfo {
 	}
 	reports := c.reportsOn(&status)
 	return slices.DeleteFunc(c.channels(newPace(), vhost), func(h core.ChannelInfo) bool {
-		return !reports(h.Session.Node) || IsAdminSession(h.Session.Connection)
+		return !reports(h.Session.Node) || api.IsAdminSession(h.Session.Connection)
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/core"
@@ -25,7 +26,7 @@ func (c *Cluster) eachReportedChannel(visit func(*core.ChannelInfo)) {
 	for _, s := range c.groups.Statuses()[1:] {
 		reports := c.reportsOn(&s)
 		eachLocal(c, p, s.Group, (*core.View).Channels, func(h *core.ChannelInfo) {
-			if reports(h.Session.Node) && !IsAdminSession(h.Session.Connection) {
+			if reports(h.Session.Node) && !api.IsAdminSession(h.Session.Connection) {
 				visit(h)
 			}
 		})

@@ -29,6 +29,8 @@ func isGuarded(dir string) bool {
 var unguarded = map[string]string{
 	"amqp/endpoint.signal":                "it starts Conn.write, which is guarded",
 	"amqp/endpoint.awaitSecret":           "the timer only releases a turn",
+	"amqp/endpoint.pause":                 "the timer queues a reader, and calls Outbox.signal",
+	"amqp/endpoint.timesOut":              "likewise",
 	"amqp/endpoint.call":                  "the timer calls Outbox.signal",
 	"cmd/internal/access/audit.Open":      "the loop only calls flush, which guards the writing",
 	"cmd/internal/bridge.connect":         "the timer only closes the socket",
