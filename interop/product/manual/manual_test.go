@@ -226,6 +226,7 @@ func tryFlags(t *testing.T, text string) {
 		line = strings.TrimSuffix(line, " <<'END'")
 		line = asServiceUser.ReplaceAllString(line, "")
 		line, _, _ = strings.Cut(line, " > ")
+		line, _, _ = strings.Cut(line, " < ")
 		if args, ours := strings.CutPrefix(line, "understudy "); ours {
 			if out, err := exec.Command("bash", "-c", `"$0" `+args+" --help", harness.Binary(t)).CombinedOutput(); err != nil {
 				t.Errorf("understudy %s: %v\n%s", args, err, out)
