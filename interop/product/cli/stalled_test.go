@@ -43,6 +43,8 @@ var commandLines = map[string]string{
 	"migrate try":            "--from $AMQP --from-admin $URL",
 	"migrate return delayed": "$URL --to $AMQP",
 	"queues move":            "x --to y",
+	"queues truncate":        "x --before-offset 0",
+	"positions set":          "x x --offset 0",
 	"retained delete":        "x",
 	"nodes delete":           "9",
 	"nodes drain":            "1 --cancel",
