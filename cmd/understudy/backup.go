@@ -289,7 +289,7 @@ func backupListCommand() *cobra.Command {
 
 func backupRemoveCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "remove --from PLACE ID...", Short: "Remove stored backups", Args: arguments(cobra.MinimumNArgs(1)),
+		Use: "erase --from PLACE ID...", Short: "Remove stored backups", Args: arguments(cobra.MinimumNArgs(1)),
 		Long: `Remove backups from their storage. The others stay restorable, but not to the times that only these cover.
 The command first reads back a later backup of the same cluster, and removes nothing unless that is intact.
 To stop taking backups, use "understudy backup delete" instead.`,

@@ -49,7 +49,7 @@ All vhosts lose their message history, and each node may rewrite its waiting mes
 
 Run it at the primary. The nodes continue if the command is interrupted, and a node that is down erases
 when it returns. The exit code is 1 unless every node is done and has no safety copy, and no expired
-message or delivery of a deleted queue was still held. Backups are only listed: see "understudy backup remove".`
+message or delivery of a deleted queue was still held. Backups are only listed: see "understudy backup erase".`
 	f := cmd.Flags()
 	f.BoolVar(&yes, "yes", false, "erase without asking")
 	f.BoolVar(&dry, "dry-run", false, "only show what an erasure would cost")
@@ -133,7 +133,7 @@ func printErasure(out io.Writer, e api.Erasure) error {
 		notes = append(notes, fmt.Sprintf("Backup %s (%s) in %s may have the content.", b.ID, console.Bytes(b.Bytes), e.BackupsIn))
 	}
 	if len(e.Backups) > 0 {
-		notes = append(notes, "Once a newer backup is complete, remove those with: understudy backup remove --from PLACE ID...")
+		notes = append(notes, "Once a newer backup is complete, remove those with: understudy backup erase --from PLACE ID...")
 	}
 	if e.BackupsError != "" {
 		notes = append(notes, "The automatic backups may have the content, and cannot be listed: "+e.BackupsError)

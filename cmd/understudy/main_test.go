@@ -137,7 +137,7 @@ func TestFailuresAreOneLineAndANonZeroExit(t *testing.T) {
 		{[]string{"backup", "run", "--source", "127.0.0.1:1"}, 2, "--to must name"},
 		{[]string{"backup", "run", "--source", "127.0.0.1:1", "--to", "/no/such/folder"}, 2, "/no/such/folder does not exist: mount"},
 		{[]string{"backup", "verify", "--from", t.TempDir()}, 1, "has no such backup"},
-		{[]string{"backup", "remove", "--from", t.TempDir(), "x"}, 1, "there is no backup x"},
+		{[]string{"backup", "erase", "--from", t.TempDir(), "x"}, 1, "there is no backup x"},
 		{[]string{"positions", "set", "s", "p"}, 2, "either --offset or --time"},
 		{[]string{"queues", "truncate", "s"}, 2, "either --before-offset or --before-time"},
 		{[]string{"restore", "--from", t.TempDir(), "--data", t.TempDir()}, 1, "there is no backup"},

@@ -1,8 +1,11 @@
 package main
 
 import (
+	"cmp"
+	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,7 +15,7 @@ import (
 )
 
 func positionsCommand() *cobra.Command {
-	return group("positions", "Manage the positions of a stream's readers", listPositions(), setPosition(), deletePositions())
+	return group("positions", "Manage the positions of a stream's readers", listPositions(), showPosition(), setPosition(), deletePositions())
 }
 
 func positionPath(vhost, stream, name string) string {
@@ -26,6 +29,23 @@ func listPositions() *cobra.Command {
 			return list(c, queuePath(vhost, args[0])+"/positions", titles, func(p api.Position) []any {
 				return []any{p.Name, p.Offset, p.Lag, p.Missed, p.Readers, time.UnixMilli(p.Moved).UTC().Format(time.RFC3339)}
 			})
+		})
+}
+
+func showPosition() *cobra.Command {
+	return vhostVerb("show STREAM NAME", "Show a position and its readers", cobra.ExactArgs(2),
+		func(c *client, vhost string, args []string) error {
+			var all []api.Position
+			if err := c.Fetch(queuePath(vhost, args[0])+"/positions", &all); err != nil {
+				return err
+			}
+			at := slices.IndexFunc(all, func(p api.Position) bool { return p.Name == args[1] })
+			if at < 0 {
+				return fmt.Errorf("stream %q has no position %q: see understudy positions list", args[0], args[1])
+			}
+			p := all[at]
+			return c.result(p, "Offset %d, lag %d, missed %d, readers %d. The turn is with %s.",
+				p.Offset, p.Lag, p.Missed, p.Readers, cmp.Or(p.Connection, "nobody"))
 		})
 }
 
