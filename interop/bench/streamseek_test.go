@@ -130,7 +130,8 @@ func (s *seeker) grow(megabytes int) {
 		m := amqp.Publishing{Body: make([]byte, soughtBytes), Headers: amqp.Table{"x-stream-filter-value": value}}
 		confirm, err := ch.PublishWithDeferredConfirm("", soughtStream, false, false, m)
 		must(s.t, err)
-		if s.messages++; waits && !confirm.Wait() {
+		s.messages++
+		if waits && !confirm.Wait() {
 			s.t.Fatal("a message was refused")
 		}
 	}
@@ -170,7 +171,8 @@ func (s *seeker) find(byFilter bool) time.Duration {
 // replay reads and acknowledges the whole stream.
 func (s *seeker) replay(named bool) time.Duration {
 	arguments := rawclient.Table{"x-stream-offset": "first"}
-	if s.replays++; named {
+	s.replays++
+	if named {
 		arguments["x-stream-consumer-name"] = fmt.Sprint("replay ", s.replays)
 	}
 	conn, err := rawclient.Dial(s.broker.URLs()[0])
