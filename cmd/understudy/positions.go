@@ -15,7 +15,8 @@ import (
 )
 
 func positionsCommand() *cobra.Command {
-	return group("positions", "Manage the positions of a stream's readers", listPositions(), showPosition(), setPosition(), deletePositions())
+	return group("positions", "Manage the positions of a stream's readers",
+		listPositions(), showPosition(), setPosition(), deletePositions())
 }
 
 func positionPath(vhost, stream, name string) string {
