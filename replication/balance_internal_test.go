@@ -38,6 +38,9 @@ func TestBalancingKeepsTheLeaderOfAStandbysSystemGroup(t *testing.T) {
 
 func TestBalancingTransfersTheGroupThatLocalClientsUseLeast(t *testing.T) {
 	n := leaderOfFiveGroups(false)
+	for _, g := range n.all() {
+		g.submits.register(0)
+	}
 	for quiet := range uint64(5) {
 		for id, g := range n.groups.Load().byID {
 			if id != quiet { // the load shrinks each round, to check that earlier rounds do not count
