@@ -144,9 +144,10 @@ func publishOne(a *application, name string) error {
 	return a.Publish("", name, false, false, amqp.Publishing{})
 }
 
-func purge(a *application, name string) error {
-	_, err := a.QueuePurge(name, true)
-	return err
+// takeOne removes a message. A purge would be audited, and the standby's lack of that record stops all early answers.
+func takeOne(a *application, name string) error {
+	go a.Get(name, true) //nolint:errcheck // its answer waits for the standby
+	return nil
 }
 
 var newFacts = map[string]newFact{
@@ -179,14 +180,14 @@ var newFacts = map[string]newFact{
 		want: "1 messages",
 	},
 	"empty get": {
-		messages: 1, change: purge,
+		messages: 1, change: takeOne,
 		ask: func(a *application, name string) (any, error) {
 			_, found, err := a.Get(name, false)
 			return found, err
 		},
 		want: "true",
 	},
-	"removal": {messages: 1, change: purge, ask: askCounts, want: "1 messages"},
+	"removal": {messages: 1, change: takeOne, ask: askCounts, want: "1 messages"},
 	"arrival": {change: publishOne, ask: askCounts, want: "0 messages"},
 	"stream":  {change: publishOne, ask: askCounts, want: "0 messages"},
 	"consumer": {
@@ -243,7 +244,10 @@ func TestNoAnswerRevealsWhatTheStandbyLacks(t *testing.T) {
 				}()
 			}
 			time.Sleep(300 * time.Millisecond)
-			s.bystander().declare("old") // early answers were possible all the time
+			control := s.bystander()
+			deadline := time.AfterFunc(time.Second, func() { _ = control.conn.CloseDeadline(time.Now()) })
+			control.declare("old") // early answers were possible all the time
+			deadline.Stop()
 			for _, x := range askers {
 				if len(x.answer) > 0 {
 					s.Fatalf("%s: the client has got %q without the standby", x.name, <-x.answer)
