@@ -18,6 +18,9 @@ const (
 	// diskFactor is how much of the disk a published byte may take at first, as in both the log and a stream. A larger credit
 	// would raise the alarm before the next measurement.
 	diskFactor = 4
+	// copiesMax limits the number of queues that one message is expected to reach. Without it, a vhost with thousands of
+	// queues would have to wait long before its limit.
+	copiesMax = 64
 	// memoryFloorShare makes a vhost with less than this part of the memory exempt. Connections and caches can take all room.
 	memoryFloorShare = 100
 
@@ -66,6 +69,7 @@ func ofMajority(voters []Room) Room {
 // use is a vhost's measurement, with the sums of its fragments.
 type use struct {
 	bytes, memory int64
+	queues        int
 	limits        Limits
 	room          Room // at the nodes that have the vhost; ample unless another vhost is in use
 }
@@ -74,6 +78,7 @@ type use struct {
 func (u *use) add(v *part, room Room) {
 	u.bytes += v.Bytes
 	u.memory += v.Memory
+	u.queues += v.Queues
 	u.room = u.room.within(room)
 	maps.Copy(u.limits, v.Limits)
 }
@@ -81,10 +86,12 @@ func (u *use) add(v *part, room Room) {
 // credit returns one node's credit, without the rate of publishes.
 func (u *use) credit(nodes int) (c session.Credit) {
 	c.Bytes, c.BytesReason = u.headroom()
+	// Publishes use up credit once, but are stored once for each queue. A fanout would otherwise multiply the headroom.
+	parts := nodes * min(max(u.queues, 1), copiesMax)
 	if c.BytesReason == atDiskShare {
-		nodes *= diskFactor
+		parts *= diskFactor
 	}
-	c.Bytes = partOf(c.Bytes, nodes)
+	c.Bytes = partOf(c.Bytes, parts)
 	c.Connections, c.LimitsConnections = u.limits.of(api.LimitConnectionRate)
 	return c
 }

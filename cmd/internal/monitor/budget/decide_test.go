@@ -32,6 +32,15 @@ func TestTheNearestBoundGivesTheHeadroom(t *testing.T) {
 	}
 }
 
+func TestAFanoutToEveryQueueStaysWithinTheLimit(t *testing.T) {
+	for queues, want := range map[int]int64{0: 3200, 1: 3200, 20: 160, copiesMax: 50, 10_000: 50} {
+		u := use{bytes: 400, queues: queues, limits: Limits{api.LimitBytes: 10_000}, room: ample}
+		if got := u.credit(3).Bytes; got != want {
+			t.Errorf("with %d queues, each of three nodes may take %d bytes, want %d", queues, got, want)
+		}
+	}
+}
+
 func TestGreedyVhostsLeaveRoomForASmallOne(t *testing.T) {
 	room := int64(1 << 40)
 	for range 8 {

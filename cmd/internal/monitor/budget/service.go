@@ -57,12 +57,14 @@ type Service struct {
 type usage struct {
 	Vhosts []part // those with limits, or with bytesMin
 	InUse  int    // the vhosts that have a queue, a connection or a message
+	Queues int    // the most that one vhost has, among those that are not in Vhosts
 }
 
 // part is what one group stores for a vhost.
 type part struct {
 	Name, ID      string
 	Bytes, Memory int64
+	Queues        int
 	Limits        Limits
 }
 
@@ -72,7 +74,9 @@ func measure(m *core.View) (u usage) {
 			u.InUse++
 		}
 		if limits := LimitsOf(m, v.Name); max(v.StoredBytes, v.MemoryBytes) >= bytesMin || limits != nil {
-			u.Vhosts = append(u.Vhosts, part{v.Name, v.ID, int64(v.StoredBytes), int64(v.MemoryBytes), limits})
+			u.Vhosts = append(u.Vhosts, part{v.Name, v.ID, int64(v.StoredBytes), int64(v.MemoryBytes), v.Queues, limits})
+		} else {
+			u.Queues = max(u.Queues, v.Queues)
 		}
 	})
 	return u
@@ -105,7 +109,7 @@ func (s *Service) grant(context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.Copy(s.measured, local)
-	tightest := s.addUp()
+	usual := s.addUp()
 	parts := min(max(len(s.o.Groups.Members()), 1), partsMax)
 	credits := make(map[string]session.Credit, len(s.uses))
 	fullAt := map[string]int64{}
@@ -122,7 +126,7 @@ func (s *Service) grant(context.Context) error {
 		credits[vhost] = credit
 	}
 	s.fullAt = fullAt
-	s.busy = s.o.Flow.Grant(credits, (&use{room: tightest}).credit(parts), spent) || len(spent) > 0
+	s.busy = s.o.Flow.Grant(credits, usual.credit(parts), spent) || len(spent) > 0
 	return s.nextStep(len(local) < len(s.o.Groups.Data()))
 }
 
@@ -134,21 +138,23 @@ func (s *Service) nextStep(hasRemoteGroups bool) error {
 	return task.AgainIf(s.busy)
 }
 
-// addUp makes the uses from the measurements, and returns the least room of any group. The caller holds s.mu.
-func (s *Service) addUp() (tightest Room) {
+// addUp makes the uses from the measurements, and returns the worst case of an empty vhost. The caller holds s.mu.
+func (s *Service) addUp() (usual use) {
 	inUse := 0
 	for _, u := range s.measured {
 		inUse += u.InUse
 	}
 	s.shared = inUse > 1
-	tightest, own := ample, ample
+	usual.room = ample
+	own := ample
 	if s.shared {
 		own = s.ownRoom()
 	}
 	s.uses = map[string]*use{}
 	for group, measured := range s.measured {
 		room := s.roomOf(group, own)
-		tightest = tightest.within(room)
+		usual.room = usual.room.within(room)
+		usual.queues = max(usual.queues, measured.Queues)
 		for _, v := range measured.Vhosts {
 			if home, _ := s.o.Home(v.Name); home.ID != v.ID || !isIn(home, group) { // a deleted vhost, or the copy of a move
 				continue
@@ -161,7 +167,7 @@ func (s *Service) addUp() (tightest Room) {
 	}
 	maps.DeleteFunc(s.buckets, func(vhost string, _ *bucket) bool { return s.uses[vhost] == nil })
 	maps.DeleteFunc(s.published, func(vhost string, _ int64) bool { return s.uses[vhost] == nil })
-	return tightest
+	return usual
 }
 
 func isIn(home session.Home, group uint64) bool {

@@ -28,7 +28,7 @@ const (
 	noisyBody   = 16 << 10
 	// noisyMargin is the manual's margin for each publishing connection.
 	noisyMargin = 256 << 10
-	fanOut      = 2
+	fanOut      = 8
 )
 
 // storing is a way in which a vhost can store the messages that are published to jobExchange with the key "q".
@@ -239,7 +239,7 @@ func TestANoisyVhostBlocksOnlyItself(t *testing.T) {
 		checkQuiet()
 
 		stored := n.storedIn("noisy")
-		if storedMax := copies * (noisyBudget + len(publishers)*noisyMargin); limited && (stored < noisyBudget || stored > storedMax) {
+		if storedMax := noisyBudget + copies*len(publishers)*noisyMargin; limited && (stored < noisyBudget || stored > storedMax) {
 			w.Errorf("the vhost stores %d bytes, want %d to %d", stored, noisyBudget, storedMax)
 		}
 		n.awaitText("/api/problems", way.place)
