@@ -14,7 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/internal/stomp"
 	"github.com/understudy-mq/understudy/amqp/internal/websocket"
 	"github.com/understudy-mq/understudy/amqp/listener"
-	"github.com/understudy-mq/understudy/amqp/v10"
+	v10 "github.com/understudy-mq/understudy/amqp/v10"
 )
 
 // The values of Port.Protocol.
@@ -121,8 +121,6 @@ func (s *Server) upgrade(nc net.Conn, p *servedPort, until time.Time) net.Conn {
 		Origins:      p.WebSocket.Origins,
 		Strict:       p.Protocol == MQTT,
 		Text:         p.WebSocket.Text,
-		// AMQP also reaches the HTTP API, so any page that a browser on this host opens could be an administrator as guest.
-		HideLoopback: p.Protocol == AMQP,
 	})
 	if err != nil {
 		level := slog.LevelInfo

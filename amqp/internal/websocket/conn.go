@@ -45,7 +45,8 @@ type Conn struct {
 // Transport returns the TCP or TLS connection that carries the frames.
 func (c *Conn) Transport() net.Conn { return c.Conn }
 
-// RemoteAddr returns the client's address; see Options.HideLoopback.
+// RemoteAddr returns the client's address. That is 0.0.0.0 for a request over loopback that a proxy has passed on, or
+// whose page has not come from a loopback address.
 func (c *Conn) RemoteAddr() net.Addr { return c.peer }
 
 // Read blocks until it has some payload, and then adds the frames that have already arrived.

@@ -33,9 +33,6 @@ type Options struct {
 	Strict bool
 	// Text sends valid UTF-8 in text messages instead of binary ones.
 	Text bool
-	// HideLoopback reports the address 0.0.0.0 for a request over loopback that a proxy has passed on, or
-	// whose page has not come from a loopback address. Such a client cannot log in as a loopback user.
-	HideLoopback bool
 }
 
 // proxyHeaders show that a proxy has passed a request on.
@@ -64,7 +61,8 @@ func Upgrade(nc net.Conn, o Options) (*Conn, error) {
 		return nil, err
 	}
 	peer := nc.RemoteAddr()
-	if tcp, ok := peer.(*net.TCPAddr); ok && tcp.IP.IsLoopback() && o.HideLoopback && r.foreign {
+	// Any page that a browser on this host opens, and any client of a local proxy, could otherwise log in as guest.
+	if tcp, ok := peer.(*net.TCPAddr); ok && tcp.IP.IsLoopback() && r.foreign {
 		peer = &net.TCPAddr{IP: net.IPv4zero, Port: tcp.Port}
 	}
 	return &Conn{
