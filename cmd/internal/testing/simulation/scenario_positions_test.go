@@ -62,7 +62,7 @@ func (x *positionRun) end(i int, clean bool) {
 	if clean {
 		close(r.stopping)
 	} else {
-		x.crash(r)
+		x.crash(r, time.Now())
 		_ = r.socket.Close()
 	}
 	nextFrom(x.World, "the end of "+r.name, r.ended)
@@ -84,7 +84,7 @@ func (x *positionRun) lose(nodes []*Node, fault func()) {
 	for i, r := range x.readers {
 		if !x.sidecars && slices.Contains(nodes, r.node) {
 			lost = append(lost, i)
-			x.crash(r)
+			x.crash(r, time.Now())
 		}
 	}
 	fault()
@@ -130,8 +130,18 @@ var positionSteps = map[string]func(*positionRun){
 		x.publish(400) // which the node can deliver without the others
 		others := slices.DeleteFunc(Names(x.primary.Nodes), func(name string) bool { return name == n.Name })
 		x.lose([]*Node{n}[:min(len(others), 1)], func() {
-			heal := x.Network.Partition([]string{n.Name}, others)
+			heal, began := x.Network.Partition([]string{n.Name}, others), time.Now()
 			time.Sleep(20 * time.Second)
+			for i, r := range x.readers {
+				select {
+				case <-r.ended: // after a slow election, the other nodes close their clients too
+					if !x.sidecars && r.node != n {
+						x.crash(r, began)
+						defer x.start(i)
+					}
+				default:
+				}
+			}
 			heal()
 			x.Await("the node admits clients", n.admitsClient)
 		})

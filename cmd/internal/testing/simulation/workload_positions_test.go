@@ -65,13 +65,13 @@ func (l *positionLedger) acknowledge(r *positionReader, number int) {
 	}
 }
 
-// crash allows the repeats that follow the loss of a reader's connection.
-func (l *positionLedger) crash(r *positionReader) {
+// crash allows the repeats that follow the loss of a reader's node or connection at some time.
+func (l *positionLedger) crash(r *positionReader, when time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r.crashed = true
 	for number, at := range l.acked {
-		if l.current == r && time.Since(at) < reportTime {
+		if l.current == r && when.Sub(at) < reportTime {
 			l.acked[number] = time.Time{}
 		}
 	}
