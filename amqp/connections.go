@@ -3,7 +3,6 @@ package amqp
 import (
 	"context"
 	"fmt"
-	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -80,16 +79,27 @@ func (s *Server) Sockets() int {
 }
 
 // Endpoints returns the connections that have sent a valid protocol header.
-func (s *Server) Endpoints() []*endpoint.Conn {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Collect(maps.Keys(s.conns))
-}
+func (s *Server) Endpoints() []*endpoint.Conn { return s.named("") }
 
 // Connections lists the connections, sorted by name.
-func (s *Server) Connections() []ConnectionInfo {
+func (s *Server) Connections() []ConnectionInfo { return s.ConnectionsNamed("") }
+
+// named returns the connections with a name, or all if it is "".
+func (s *Server) named(name string) (list []*endpoint.Conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.conns {
+		if name == "" || c.Name() == name {
+			list = append(list, c)
+		}
+	}
+	return list
+}
+
+// ConnectionsNamed lists the connections with a name, or all if it is "".
+func (s *Server) ConnectionsNamed(name string) []ConnectionInfo {
 	var infos []ConnectionInfo
-	for _, c := range s.Endpoints() {
+	for _, c := range s.named(name) {
 		infos = append(infos, c.Info())
 	}
 	slices.SortFunc(infos, func(a, b ConnectionInfo) int { return strings.Compare(a.Name, b.Name) })
@@ -143,7 +153,7 @@ func (s *Server) CloseConnectionsOfPrincipal(user, principal, reason string) {
 
 // CloseConnection closes the connection of that name with 320 and reason; false if there is none.
 func (s *Server) CloseConnection(name, reason string) bool {
-	for _, c := range s.Endpoints() {
+	for _, c := range s.named(name) {
 		if c.Name() == name {
 			c.CloseWith(session.Error{Text: reason, Administrative: true})
 			return true

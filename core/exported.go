@@ -37,6 +37,9 @@ type (
 	ReadingInfo  = listing.ReadingInfo
 	NodeInfo     = listing.NodeInfo
 	BindingInfo  = listing.BindingInfo
+	VhostInfo    = listing.VhostInfo
+	ExchangeInfo = listing.ExchangeInfo
+	Selection    = listing.Selection
 
 	Salvage       = restoreplan.Plan
 	SalvageCounts = restoreplan.Counts
@@ -47,6 +50,7 @@ type (
 	TopicPermissionInfo = system.TopicPermissionInfo
 	RegisteredVhost     = system.RegisteredVhost
 	ParameterInfo       = system.ParameterInfo
+	SystemChange        = system.Change
 )
 
 // The constants of internal packages that are part of core's API.
@@ -54,6 +58,14 @@ const (
 	ConfirmAsync   = policies.ConfirmAsync
 	ConfirmBounded = policies.ConfirmBounded
 	ConfirmSync    = policies.ConfirmSync
+
+	OfAll        = listing.OfAll
+	OfQueue      = listing.OfQueue
+	OfExchange   = listing.OfExchange
+	ToExchange   = listing.ToExchange
+	OfConnection = listing.OfConnection
+	OfChannel    = listing.OfChannel
+	OfNamed      = listing.OfNamed
 
 	QueueClassic        = counters.QueueClassic
 	QueueQuorum         = counters.QueueQuorum

@@ -17,11 +17,17 @@ func (m *View) Confirms() []Confirm {
 	}
 	var list []Confirm
 	cluster := m.clusterMode()
+	usual := policies.ModeSources{cluster}.Confirm("")
 	if m.clusterWaits() {
-		list = append(list, policies.ModeSources{cluster}.Confirm(""))
+		list = append(list, usual)
 	}
 	for _, v := range m.vhosts {
-		if c := v.modeSources(cluster).Confirm(v.Name); c.Mode != ConfirmAsync && m.vhost[v.Name] == v {
+		c := usual
+		c.Vhost = v.Name
+		if len(v.ranking)+len(v.operatorRanking) > 0 {
+			c = v.modeSources(cluster).Confirm(v.Name)
+		}
+		if c.Mode != ConfirmAsync && m.vhost[v.Name] == v {
 			list = append(list, c)
 		}
 	}

@@ -30,7 +30,7 @@ func (m *View) Messages(vhost, queue string, from, limit int) (list []MessageInf
 // Overdue lists the queues that still have a ready message that expired before a time (Unix ms). It examines up to limit
 // queues and messages.
 func (m *View) Overdue(vhost string, before int64, at *Place, limit int) (names []string) {
-	queues := m.queuesOf(vhost)
+	queues := m.queuesOf(vhost, at)
 	from, _ := placeIn(queues, at.id)
 	for _, q := range queues[from:] {
 		if q.number() != at.id {

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -16,6 +17,7 @@ import (
 // An object that exists throughout the listing appears once, except that a binding may appear
 // twice. Objects that are created or deleted meanwhile may be missing.
 type Place struct {
+	Of     Selection
 	name   string // the last exchange listed
 	id, in uint64 // the last object's number, or its parent's and its own; for bindings, how many remain
 	tag    uint64 // the last delivery listed
@@ -34,7 +36,7 @@ func (m *View) Queues(vhost string, at *Place, limit int) []QueueInfo {
 
 // AppendQueues is Queues for a caller that reuses its list.
 func (m *View) AppendQueues(list []QueueInfo, vhost string, at *Place, limit int) []QueueInfo {
-	part := next(at, m.queuesOf(vhost), limit)
+	part := next(at, m.queuesOf(vhost, at), limit)
 	list = slices.Grow(list, len(part))
 	for _, q := range part {
 		if !q.gone && !isReplies(q.Name) {
@@ -46,7 +48,7 @@ func (m *View) AppendQueues(list []QueueInfo, vhost string, at *Place, limit int
 
 // QueueNames is like Queues, but returns only the names.
 func (m *View) QueueNames(vhost string, at *Place, limit int) []string {
-	part := next(at, m.queuesOf(vhost), limit)
+	part := next(at, m.queuesOf(vhost, at), limit)
 	list := make([]string, 0, len(part))
 	for _, q := range part {
 		if !q.gone && !isReplies(q.Name) {
@@ -56,20 +58,38 @@ func (m *View) QueueNames(vhost string, at *Place, limit int) []string {
 	return list
 }
 
-// queuesOf returns the list of a vhost's queues, which may include deleted ones.
-func (m *View) queuesOf(vhost string) []*queue {
-	if v := m.vhost[vhost]; v != nil {
+// queuesOf returns the list of a vhost's selected queues, which may include deleted ones.
+func (m *View) queuesOf(vhost string, at *Place) []*queue {
+	switch v := m.vhost[vhost]; {
+	case v == nil:
+	case at.Of.Kind != OfQueue:
 		return v.queues.list
+	case v.queueByName[at.Of.Name] != nil:
+		return []*queue{v.queueByName[at.Of.Name]}
 	}
 	return nil
 }
 
+// sessionsOf returns the list of a vhost's sessions, which may include ended ones.
+func (m *View) sessionsOf(vhost string) []*session {
+	if v := m.vhost[vhost]; v != nil {
+		return v.sessions.list
+	}
+	return nil
+}
+
+// selects reports whether a listing includes a session.
+func (p *Place) selects(s *session) bool { return p.Of.HasSession(s.Connection, s.Key) }
+
 // Exchanges lists up to limit of a vhost's exchanges, by name; the default exchange is "".
 func (m *View) Exchanges(vhost string, at *Place, limit int) (list []ExchangeInfo) {
 	v := m.vhost[vhost]
-	if v == nil {
+	if v == nil || at.Of.Kind == OfExchange {
+		if x, ok := m.Exchange(vhost, at.Of.Name); ok {
+			list = append(list, x)
+		}
 		at.ended = true
-		return nil
+		return list
 	}
 	if !at.begun {
 		list = append(list, v.defaultExchangeInfo())
@@ -92,9 +112,11 @@ func (m *View) Exchanges(vhost string, at *Place, limit int) (list []ExchangeInf
 // that none is skipped when an unbind moves the last element into the gap.
 func (m *View) Bindings(vhost string, at *Place, limit int) []BindingInfo {
 	v := m.vhost[vhost]
-	if v == nil {
-		at.ended = true
-		return nil
+	switch kind := at.Of.Kind; {
+	case kind == OfQueue || kind == ToExchange:
+		return m.BindingsTo(vhost, at.Of.Name, kind == OfQueue, at, limit)
+	case kind == OfExchange || v == nil:
+		return m.BindingsOf(vhost, at.Of.Name, at, limit)
 	}
 	return v.infos(v.bindings, at, limit)
 }
@@ -145,16 +167,10 @@ func (v *vhost) infos(bindings []*binding, at *Place, limit int) []BindingInfo {
 	return list
 }
 
-// Sessions lists a vhost's sessions by id. It examines up to limit of the group's sessions.
-func (m *View) Sessions(vhost string, at *Place, limit int) []SessionInfo {
-	v := m.vhost[vhost]
-	if v == nil || v.sessions.len() == 0 {
-		at.ended = true
-		return nil
-	}
-	var list []SessionInfo
-	for _, s := range next(at, m.sessions.list, limit) {
-		if s.vhost == v && !s.gone && !s.reports() {
+// Sessions lists a vhost's sessions by id. It examines up to limit of them.
+func (m *View) Sessions(vhost string, at *Place, limit int) (list []SessionInfo) {
+	for _, s := range next(at, m.sessionsOf(vhost), limit) {
+		if !s.gone && !s.reports() && at.selects(s) {
 			list = append(list, s.info())
 		}
 	}
@@ -170,17 +186,10 @@ func (m *View) NamedSession(vhost, user, key string) (SessionInfo, bool) {
 	return v.byKey[sessionKey{user, key}].info(), true
 }
 
-// Channels lists a vhost's open channels, by session and number. It examines up to limit of the
-// group's sessions and channels.
-func (m *View) Channels(vhost string, at *Place, limit int) []ChannelInfo {
-	v := m.vhost[vhost]
-	if v == nil || v.sessions.len() == 0 {
-		at.ended = true
-		return nil
-	}
-	var list []ChannelInfo
+// Channels lists a vhost's open channels, by session and number. It examines up to limit sessions and channels.
+func (m *View) Channels(vhost string, at *Place, limit int) (list []ChannelInfo) {
 	var of SessionInfo
-	within(at, m.sessions.list, channelsOf(func(s *session) bool { return s.vhost == v }), limit, func(s *session, h *channel) {
+	within(at, m.sessionsOf(vhost), channelsOf(at.selects), limit, func(s *session, h *channel) {
 		if h.Parked {
 			return
 		}
@@ -218,11 +227,11 @@ func channelsOf(are func(*session) bool) func(*session) []*channel {
 // up to limit queues and consumers.
 func (m *View) Consumers(vhost string, at *Place, limit int) []ConsumerInfo {
 	var list []ConsumerInfo
-	within(at, m.queuesOf(vhost), func(q *queue) []*consumer { return q.consumers.list }, limit, func(q *queue, c *consumer) {
+	add := func(c *consumer) {
 		if c.gone {
 			return
 		}
-		s := c.channel.session
+		q, s := c.queue, c.channel.session
 		list = append(list, ConsumerInfo{
 			Vhost:         q.vhost.Name,
 			Queue:         q.Name,
@@ -244,7 +253,19 @@ func (m *View) Consumers(vhost string, at *Place, limit int) []ConsumerInfo {
 			Arguments:     c.Arguments,
 			Reading:       c.reading(),
 		})
-	})
+	}
+	if at.Of.Kind != OfChannel {
+		ofQueue := func(q *queue) []*consumer { return q.consumers.list }
+		within(at, m.queuesOf(vhost, at), ofQueue, limit, func(_ *queue, c *consumer) { add(c) })
+		return list
+	}
+	ofChannel := func(s *session) (sorted []*consumer) {
+		if h := s.channel(at.Of.Channel); h != nil && !s.gone && at.selects(s) {
+			sorted = slices.SortedFunc(slices.Values(h.consumers), func(a, b *consumer) int { return cmp.Compare(a.Number, b.Number) })
+		}
+		return sorted
+	}
+	within(at, m.sessionsOf(vhost), ofChannel, limit, func(_ *session, c *consumer) { add(c) })
 	return list
 }
 
@@ -346,15 +367,24 @@ func within[O, T listed](at *Place, owners []O, has func(O) []T, limit int, visi
 }
 
 // placeFormat encodes a Place, because a node without a replica sends its queries to another node.
-const placeFormat = "%q %d %d %d %t %t"
+// The selection follows only if there is one.
+const placeFormat, selectionFormat = "%q %d %d %d %t %t", " %d %q %d"
 
 // MarshalBinary implements encoding.BinaryMarshaler.
 func (p Place) MarshalBinary() ([]byte, error) {
-	return fmt.Appendf(nil, placeFormat, p.name, p.id, p.in, p.tag, p.begun, p.ended), nil
+	b := fmt.Appendf(nil, placeFormat, p.name, p.id, p.in, p.tag, p.begun, p.ended)
+	if p.Of.Kind != OfAll {
+		b = fmt.Appendf(b, selectionFormat, p.Of.Kind, p.Of.Name, p.Of.Channel)
+	}
+	return b, nil
 }
 
 // UnmarshalBinary implements encoding.BinaryUnmarshaler.
 func (p *Place) UnmarshalBinary(b []byte) error {
-	_, err := fmt.Sscanf(string(b), placeFormat, &p.name, &p.id, &p.in, &p.tag, &p.begun, &p.ended)
+	text := bytes.NewReader(b)
+	_, err := fmt.Fscanf(text, placeFormat, &p.name, &p.id, &p.in, &p.tag, &p.begun, &p.ended)
+	if err == nil && text.Len() > 0 {
+		_, err = fmt.Fscanf(text, selectionFormat, &p.Of.Kind, &p.Of.Name, &p.Of.Channel)
+	}
 	return err
 }

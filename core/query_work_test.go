@@ -52,7 +52,7 @@ const (
 // type. The first string is the vhost's name or id. An int is a limit or a position.
 var readArguments = []any{
 	"", "k", "q", "x", nth(0), "amq.fanout", "amq.topic",
-	uint64(0), uint64(1), uint64(2), uint64(math.MaxUint64), uint16(1), 16, true, false,
+	uint64(0), uint64(1), uint64(2), uint64(math.MaxUint64), uint16(1), 16, true, false, int64(math.MaxInt64),
 	core.VhostKey{Name: "/", ID: "v"}, core.Held{}, core.Held{Queue: "missing"}, core.Held{Session: 1}, core.ReportEvents,
 	core.PreviewRequest{Vhost: "/", VhostID: "v", Session: 1, Commands: entry.Append(nil, &entry.QueueDeclare{Name: "q", Passive: true})},
 	core.RetainedSearch{Vhost: "/", Exchange: "amq.topic"}, core.RetainedSearch{Vhost: "/", Exchange: "amq.topic", Filter: "+/+/missing"},

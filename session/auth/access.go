@@ -39,10 +39,10 @@ type decision struct {
 }
 
 // Access checks the permissions of one session's user in a vhost. It caches decisions until the
-// registry changes, and belongs to one goroutine.
+// user changes, and belongs to one goroutine.
 type Access struct {
 	registry    *Registry
-	source      *atomic.Pointer[snapshot] // the registry's, or that of an external user's Lease
+	source      *atomic.Pointer[snapshot] // a local user's, or that of an external user's Lease
 	user, vhost string
 	id          uint64
 	clientID    string // "" unless the client uses MQTT
@@ -67,28 +67,27 @@ func (r *Registry) Enter(user, vhost string, isTopic func(exchange string) bool)
 	if isTopic == nil {
 		isTopic = func(string) bool { return true }
 	}
-	s := r.current.Load()
-	p := s.users[user]
-	if p == nil || p.vhosts[vhost] == nil {
+	source := r.source(user)
+	if source == nil {
 		return nil, false
 	}
-	return &Access{registry: r, source: &r.current, user: user, vhost: vhost, id: p.id, isTopic: isTopic}, true
+	p := source.Load().local
+	if p.grantIn(vhost) == nil {
+		return nil, false
+	}
+	return &Access{registry: r, source: source, user: user, vhost: vhost, id: p.id, isTopic: isTopic}, true
 }
 
-// grantIn returns the user's permissions in a snapshot of all users. It returns nil if the user has
+// grantIn returns the user's permissions in a snapshot. It returns nil if the user has
 // been deleted, even if the name was reused.
 func (a *Access) grantIn(s *snapshot) *grant {
 	if s.external != nil {
 		return s.external.grantIn(a.vhost)
 	}
-	p := s.users[a.user]
-	if p == nil || p.id != a.id {
-		return nil
-	}
-	return p.vhosts[a.vhost]
+	return s.local.grantIn(a.vhost)
 }
 
-// refresh clears the cached permission decisions if the users or permissions have changed.
+// refresh clears the cached permission decisions if the user or its permissions have changed.
 func (a *Access) refresh() {
 	s := a.source.Load()
 	if s == a.of {
@@ -224,7 +223,7 @@ const (
 // goroutine, as is StillReads.
 func (a *Access) Standing() Standing {
 	s := a.source.Load()
-	if p := s.users[a.user]; s.external == nil && (p == nil || p.id != a.id) {
+	if s.external == nil && s.local == nil {
 		return Gone
 	}
 	if a.grantIn(s) == nil {
@@ -233,13 +232,22 @@ func (a *Access) Standing() Standing {
 	return Stands
 }
 
-// Revision identifies one state of a user's permissions. Equal revisions give equal verdicts, and a
+// Revision identifies one state of a user's permissions in a vhost. Equal revisions give equal verdicts, and a
 // revision that has been replaced never becomes current again.
-type Revision struct{ of *snapshot }
+type Revision struct {
+	of    *snapshot // unless a local user has a grant
+	grant *grant
+}
 
 // Revision returns a value that identifies the current state of the user's permissions. It is safe
 // from any goroutine.
-func (a *Access) Revision() Revision { return Revision{a.source.Load()} }
+func (a *Access) Revision() Revision {
+	s := a.source.Load()
+	if g := s.local.grantIn(a.vhost); g != nil {
+		return Revision{grant: g}
+	}
+	return Revision{of: s}
+}
 
 // StillReads returns "" if a consumer may continue to read a queue, or the text of a refusal. It
 // never blocks: the permission of an Authorizer lasts as long as the consumer.
@@ -265,8 +273,7 @@ func (a *Access) Tagged(tag string) bool {
 	if t := s.external; t != nil {
 		return t.ended == nil && slices.Contains(t.who.Tags, tag)
 	}
-	p := s.users[a.user]
-	return p != nil && p.id == a.id && slices.Contains(p.user.Tags, tag)
+	return s.local != nil && slices.Contains(s.local.user.Tags, tag)
 }
 
 // Limits returns the user's connection and channel limits.

@@ -4,13 +4,9 @@ import (
 	"encoding/binary"
 	"fmt"
 	"iter"
-	"regexp"
-	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
-	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/pattern"
 	"github.com/understudy-mq/understudy/internal/limits"
 )
@@ -30,30 +26,38 @@ func CheckPattern(text string) error {
 	return nil
 }
 
-// Registry is the users and permissions of the cluster as this node knows them: an immutable
-// snapshot that is replaced as a whole.
+// Registry is the users and permissions of the cluster as this node knows them.
 type Registry struct {
-	current  atomic.Pointer[snapshot]
-	updating sync.Mutex
+	users    sync.Map // *atomic.Pointer[snapshot] by name
+	count    atomic.Int64
+	version  atomic.Uint64
 	loopback []string
-	patterns map[string]*pattern.Pattern // the current snapshot's compiled patterns, by text; guarded by updating
+	patterns map[string]*pattern.Pattern // compiled patterns, by text; only updates use it
 }
 
 var _ Users = (*Registry)(nil)
 
-// snapshot is an immutable state of all local users and their permissions, or of one external
-// user's login.
+// snapshot is a state of one local user, or of one external user's login. Every change replaces it.
 type snapshot struct {
-	version  uint64
-	users    map[string]*profile
-	external *term // set only in the snapshot of a Lease
+	local    *profile // nil once the user is deleted
+	external *term    // set only in the snapshot of a Lease
 }
 
 type profile struct {
 	user   User
 	id     uint64 // tells the user from an earlier one of that name
 	limits Limits
-	vhosts map[string]*grant
+	vhosts *sync.Map // *grant by vhost; the profiles of one user share it, because it may be large
+}
+
+// grantIn returns the user's permissions in a vhost, or nil. p may be nil.
+func (p *profile) grantIn(vhost string) *grant {
+	if p == nil {
+		return nil
+	}
+	value, _ := p.vhosts.Load(vhost)
+	g, _ := value.(*grant)
+	return g
 }
 
 // Limits are a user's maximum connections and channels across the cluster; -1 means unlimited.
@@ -74,17 +78,30 @@ func NewRegistry(loopback ...string) *Registry {
 	if loopback == nil {
 		loopback = []string{"guest"}
 	}
-	r := &Registry{loopback: loopback}
-	r.current.Store(&snapshot{})
-	return r
+	return &Registry{loopback: loopback, patterns: map[string]*pattern.Pattern{}}
 }
 
-// Version returns the version that was passed to the last Update.
-func (r *Registry) Version() uint64 { return r.current.Load().version }
+// Version returns the version that was passed to the last Update or Amend.
+func (r *Registry) Version() uint64 { return r.version.Load() }
+
+// source returns the place of a user's snapshots, or nil. A later user of the same name has another.
+func (r *Registry) source(user string) *atomic.Pointer[snapshot] {
+	value, _ := r.users.Load(user)
+	source, _ := value.(*atomic.Pointer[snapshot])
+	return source
+}
+
+// profile returns a user's current state, or nil.
+func (r *Registry) profile(user string) *profile {
+	if source := r.source(user); source != nil {
+		return source.Load().local
+	}
+	return nil
+}
 
 // User returns the user of that name.
 func (r *Registry) User(name string) (User, bool) {
-	p := r.current.Load().users[name]
+	p := r.profile(name)
 	if p == nil {
 		return User{}, false
 	}
@@ -94,8 +111,8 @@ func (r *Registry) User(name string) (User, bool) {
 // Users yields the local users, in no order.
 func (r *Registry) Users() iter.Seq[User] {
 	return func(yield func(User) bool) {
-		for _, p := range r.current.Load().users {
-			if !yield(p.user) {
+		for _, source := range r.users.Range {
+			if p := source.(*atomic.Pointer[snapshot]).Load().local; p != nil && !yield(p.user) {
 				return
 			}
 		}
@@ -103,11 +120,11 @@ func (r *Registry) Users() iter.Seq[User] {
 }
 
 // Count returns the number of users.
-func (r *Registry) Count() int { return len(r.current.Load().users) }
+func (r *Registry) Count() int { return int(r.count.Load()) }
 
 // UserID returns a value that tells a user from earlier and later ones of that name, or nil if there is no such user.
 func (r *Registry) UserID(user string) []byte {
-	if p := r.current.Load().users[user]; p != nil {
+	if p := r.profile(user); p != nil {
 		return binary.AppendUvarint(nil, p.id)
 	}
 	return nil
@@ -115,91 +132,14 @@ func (r *Registry) UserID(user string) []byte {
 
 // Limits returns a user's limits. An unknown user has none.
 func (r *Registry) Limits(user string) Limits {
-	if p := r.current.Load().users[user]; p != nil {
+	if p := r.profile(user); p != nil {
 		return p.limits
 	}
 	return Limits{-1, -1}
 }
 
 // MayEnter reports whether a user has any permission entry for a vhost.
-func (r *Registry) MayEnter(user, vhost string) bool {
-	p := r.current.Load().users[user]
-	return p != nil && p.vhosts[vhost] != nil
-}
-
-// Update replaces all users and permissions. version identifies the new state.
-func (r *Registry) Update(version uint64, users []core.UserInfo, permissions []core.PermissionInfo, topics []core.TopicPermissionInfo) {
-	r.updating.Lock()
-	defer r.updating.Unlock()
-	old := r.patterns
-	r.patterns = make(map[string]*pattern.Pattern)
-	s := &snapshot{version: version, users: make(map[string]*profile, len(users))}
-	for _, u := range users {
-		s.users[u.Name] = &profile{
-			user: User{
-				Name:         u.Name,
-				PasswordHash: u.Hash,
-				Algorithm:    u.Algorithm,
-				Tags:         u.Tags,
-				LoopbackOnly: slices.Contains(r.loopback, u.Name),
-				Revised:      u.Revised,
-			},
-			id:     u.Created,
-			limits: Limits{u.MaxConnections, u.MaxChannels},
-			vhosts: map[string]*grant{},
-		}
-	}
-	for _, p := range permissions {
-		if u := s.users[p.User]; u != nil {
-			u.vhosts[p.Vhost] = r.grant(old, p.Configure, p.Write, p.Read)
-		}
-	}
-	for _, t := range topics {
-		r.addTopic(old, s, t)
-	}
-	r.current.Store(s)
-}
-
-func (r *Registry) addTopic(old map[string]*pattern.Pattern, s *snapshot, t core.TopicPermissionInfo) {
-	u := s.users[t.User]
-	if u == nil || u.vhosts[t.Vhost] == nil {
-		return
-	}
-	expand := strings.NewReplacer("{username}", regexp.QuoteMeta(t.User), "{vhost}", regexp.QuoteMeta(t.Vhost)).Replace
-	in := u.vhosts[t.Vhost]
-	if in.topics == nil {
-		in.topics = map[string]*grant{}
-	}
-	write := expand(t.Write)
-	read := expand(t.Read)
-	g := r.grant(old, "", write, read)
-	g.templates = [operations]string{Write: write, Read: read}
-	in.topics[t.Exchange] = g
-}
-
-func (r *Registry) grant(old map[string]*pattern.Pattern, configure, write, read string) *grant {
-	g := &grant{}
-	for op, text := range map[Operation]string{Configure: configure, Write: write, Read: read} {
-		g.patterns[op] = r.compile(old, text)
-	}
-	return g
-}
-
-// compile compiles a pattern, or reuses an earlier compilation. For an empty or invalid pattern it
-// returns nil, which matches nothing.
-func (r *Registry) compile(old map[string]*pattern.Pattern, text string) *pattern.Pattern {
-	if text == "" {
-		return nil
-	}
-	re, ok := r.patterns[text]
-	if !ok {
-		if re, ok = old[text]; !ok {
-			re, _ = pattern.Compile(text)
-		}
-		r.patterns[text] = re
-	}
-	return re
-}
+func (r *Registry) MayEnter(user, vhost string) bool { return r.profile(user).grantIn(vhost) != nil }
 
 // verdict is the result of matching a name against a permission.
 type verdict uint8

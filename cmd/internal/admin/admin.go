@@ -12,11 +12,13 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/page"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/core"
 )
 
 // State lists the objects in the vhosts. A vhost of "" means all vhosts.
 type State interface {
-	Vhosts() []api.Vhost
+	// VhostsNamed returns the rows of those vhosts that exist.
+	VhostsNamed(names ...string) []api.Vhost
 	VhostNames() []string
 	HasVhost(name string) bool
 	Queue(vhost, name string, spans api.Ranges) (api.Queue, bool)
@@ -25,10 +27,13 @@ type State interface {
 	// with its index in refs.
 	PickQueues(p api.QueuePick) (refs []api.QueueRef, kept, all int)
 	QueuesAt(refs []api.QueueRef, spans api.Ranges) iter.Seq2[int, api.Queue]
-	Exchanges(vhost string) []api.Exchange
-	Bindings(vhost string) []api.Binding
-	Consumers(vhost string) []api.Consumer
-	Channels(vhost string) []api.Channel
+	// Exchanges, Bindings, Consumers and Channels return at least the selected rows.
+	Exchanges(vhost string, of core.Selection) []api.Exchange
+	Bindings(vhost string, of core.Selection) []api.Binding
+	Consumers(vhost string, of core.Selection) []api.Consumer
+	Channels(vhost string, of core.Selection) []api.Channel
+	// CountChannels counts the channels in the given vhosts, of the users who match.
+	CountChannels(vhosts []string, match func(user, owner string) bool) int
 	// ObjectTotals counts the objects in the given vhosts, except connections and channels.
 	ObjectTotals(vhosts []string) api.ObjectTotals
 	// Traffic returns the message counters and rates of the given vhosts.

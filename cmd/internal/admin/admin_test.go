@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,6 +24,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/signin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/core"
 )
 
 // fake is a node with a fixed state.
@@ -45,9 +47,9 @@ type fake struct {
 	open         bool     // admit callers without a password
 }
 
-func (f *fake) Vhosts() []api.Vhost       { return []api.Vhost{{Name: "/", Group: 1}} }
-func (f *fake) VhostNames() []string      { return []string{"/"} }
-func (f *fake) HasVhost(name string) bool { return name == "/" }
+func (f *fake) VhostsNamed(...string) []api.Vhost { return []api.Vhost{{Name: "/", Group: 1}} }
+func (f *fake) VhostNames() []string              { return []string{"/"} }
+func (f *fake) HasVhost(name string) bool         { return name == "/" }
 func (f *fake) in(vhost string) []api.Queue {
 	if vhost != "" && vhost != "/" {
 		return nil
@@ -95,16 +97,18 @@ func (f *fake) QueuesAt(refs []api.QueueRef, spans api.Ranges) iter.Seq2[int, ap
 }
 func (f *fake) Traffic([]string, api.Ranges) api.Traffic   { return api.Traffic{} }
 func (f *fake) Totals([]string, api.Ranges) map[string]any { return nil }
-func (f *fake) Exchanges(string) []api.Exchange            { return []api.Exchange{{Vhost: "/", Type: "direct"}} }
-func (f *fake) Bindings(string) []api.Binding {
+func (f *fake) Exchanges(string, core.Selection) []api.Exchange {
+	return []api.Exchange{{Vhost: "/", Type: "direct"}}
+}
+func (f *fake) Bindings(string, core.Selection) []api.Binding {
 	return []api.Binding{
 		{Destination: "a", DestinationType: "queue", Source: "x"},
 		{Destination: "b", DestinationType: "queue"},
 		{Destination: "a", DestinationType: "exchange"},
 	}
 }
-func (f *fake) Consumers(string) []api.Consumer { return []api.Consumer{} }
-func (f *fake) Name() string                    { return api.NodeName(1) }
+func (f *fake) Consumers(string, core.Selection) []api.Consumer { return []api.Consumer{} }
+func (f *fake) Name() string                                    { return api.NodeName(1) }
 func (f *fake) Cluster() api.Cluster {
 	return api.Cluster{ID: "c", Node: 1, Members: f.member, ReadOnly: f.full, Ready: f.ready == nil}
 }
@@ -195,10 +199,22 @@ func (f *fake) MayEnter(_, vhost string) bool                           { return
 func (f *fake) Users() []api.User {
 	return []api.User{{Name: "guest", Limits: map[string]int{api.LimitChannels: 2}}, {Name: "idle"}}
 }
-func (f *fake) Permissions() []api.Permission {
+func (f *fake) User(name string) (api.User, bool) {
+	if at := slices.IndexFunc(f.Users(), func(u api.User) bool { return u.Name == name }); at >= 0 {
+		return f.Users()[at], true
+	}
+	return api.User{}, false
+}
+func (f *fake) Permissions(user, vhost string) []api.Permission {
+	if cmp.Or(user, "guest") != "guest" || cmp.Or(vhost, "/") != "/" {
+		return []api.Permission{}
+	}
 	return []api.Permission{{User: "guest", Vhost: "/", Read: "r"}}
 }
-func (f *fake) TopicPermissions() []api.TopicPermission {
+func (f *fake) TopicPermissions(user, vhost string) []api.TopicPermission {
+	if len(f.Permissions(user, vhost)) == 0 {
+		return []api.TopicPermission{}
+	}
 	return []api.TopicPermission{{User: "guest", Vhost: "/", Exchange: "x"}}
 }
 func (f *fake) PutUser(_ context.Context, by, name string, u api.NewUser) error {
@@ -212,13 +228,15 @@ func (f *fake) DeleteUser(_ context.Context, by, name string) error {
 func (f *fake) SetUserLimit(_ context.Context, by, user, limit string, value int) error {
 	return f.called("%s limits %s %s %d", by, user, limit, value)
 }
-func (f *fake) SetPermission(_ context.Context, by string, p api.Permission) error {
+func (f *fake) SetPermission(_ context.Context, by string, list ...api.Permission) error {
+	p := list[0]
 	return f.called("%s permits %v", by, p)
 }
 func (f *fake) ClearPermission(_ context.Context, by, user, vhost string) error {
 	return f.called("%s clears %s %s", by, user, vhost)
 }
-func (f *fake) SetTopicPermission(_ context.Context, by string, p api.TopicPermission) error {
+func (f *fake) SetTopicPermission(_ context.Context, by string, list ...api.TopicPermission) error {
+	p := list[0]
 	return f.called("%s permits %v", by, p)
 }
 func (f *fake) ClearTopicPermission(_ context.Context, by, user, vhost, exchange string) error {

@@ -5,14 +5,17 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
 // Connections lists and closes the client connections of all reachable nodes.
 type Connections interface {
-	Connections(ctx context.Context) []api.Connection
+	// ConnectionsNamed lists the connections with a name, or all if it is "".
+	ConnectionsNamed(ctx context.Context, name string) []api.Connection
 	// ConnectionsByUser counts connections by user. Those still in the handshake count under "".
 	ConnectionsByUser(ctx context.Context) map[string]int
 	// CloseConnection closes the named connection on any node, and reports whether it existed.
@@ -38,9 +41,9 @@ func (h *Handler) clientRoutes() router {
 	}
 }
 
-// clients are the connections that the caller may see.
-func (h *Handler) clients(r *http.Request) []api.Connection {
-	all := h.o.Connections.Connections(r.Context())
+// clients are the connections with a name that the caller may see. "" matches any name.
+func (h *Handler) clients(r *http.Request, name string) []api.Connection {
+	all := h.o.Connections.ConnectionsNamed(r.Context(), name)
 	if seesAll(r) {
 		return all
 	}
@@ -54,7 +57,7 @@ func (h *Handler) countClients(r *http.Request) (count int) {
 		if caller(r).External == nil && byUser[caller(r).Name] == 0 { // an external user may have several names
 			return 0
 		}
-		return len(h.clients(r)) // this excludes the connections of other users with the same name
+		return len(h.clients(r, "")) // this excludes the connections of other users with the same name
 	}
 	for _, connections := range byUser {
 		count += connections
@@ -62,9 +65,9 @@ func (h *Handler) countClients(r *http.Request) (count int) {
 	return count
 }
 
-// openChannels are the channels that the caller may see.
-func (h *Handler) openChannels(r *http.Request, vhost string) []api.Channel {
-	all := h.state(r).Channels(vhost)
+// openChannels are at least the selected channels that the caller may see.
+func (h *Handler) openChannels(r *http.Request, vhost string, of core.Selection) []api.Channel {
+	all := h.state(r).Channels(vhost, of)
 	if seesAll(r) {
 		return all
 	}
@@ -74,34 +77,31 @@ func (h *Handler) openChannels(r *http.Request, vhost string) []api.Channel {
 // connections lists all connections, or those of the vhost or user in the path.
 func (h *Handler) connections(w http.ResponseWriter, r *http.Request) {
 	if _, ok := h.inVhost(w, r); ok {
-		rows := slices.DeleteFunc(h.clients(r), func(c api.Connection) bool { return !of(r, c.User, c.Vhost) })
+		rows := slices.DeleteFunc(h.clients(r, ""), func(c api.Connection) bool { return !of(r, c.User, c.Vhost) })
 		list(w, r, rows, func(c api.Connection) string { return c.Name }, func(c api.Connection) string { return c.UserProvidedName },
 			func(c api.Connection) string { return cmp.Or(c.ContainerID, c.ClientID) }, func(c api.Connection) string { return c.User })
 	}
 }
 
 func (h *Handler) connection(w http.ResponseWriter, r *http.Request) {
-	one(h, w, r, func(string) []api.Connection { return h.clients(r) },
-		func(c api.Connection) bool { return c.Name == r.PathValue("name") })
+	one(h, w, r, func(string) []api.Connection { return h.clients(r, r.PathValue("name")) }, func(api.Connection) bool { return true })
 }
 
 func (h *Handler) connectionChannels(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
-	clients := h.clients(r)
-	at := slices.IndexFunc(clients, func(c api.Connection) bool { return c.Name == name })
-	if at < 0 {
+	clients := h.clients(r, name)
+	if len(clients) == 0 {
 		notFound(w, r)
 		return
 	}
-	rows := slices.DeleteFunc(h.openChannels(r, clients[at].Vhost), func(c api.Channel) bool { return c.ConnectionDetails.Name != name })
+	rows := h.openChannels(r, clients[0].Vhost, core.Selection{Kind: core.OfConnection, Name: name})
+	rows = slices.DeleteFunc(rows, func(c api.Channel) bool { return c.ConnectionDetails.Name != name })
 	list(w, r, rows, func(c api.Channel) string { return c.Name })
 }
 
 func (h *Handler) closeConnection(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
-	own := slices.ContainsFunc(h.o.Connections.Connections(r.Context()), func(c api.Connection) bool {
-		return c.Name == name && caller(r).Is(c.User, c.Owner)
-	})
+	own := slices.ContainsFunc(h.clients(r, name), func(c api.Connection) bool { return caller(r).Is(c.User, c.Owner) })
 	if !own && !has(caller(r), api.TagAdministrator) {
 		h.forbidden(w, r, "Not administrator user")
 		return
@@ -142,11 +142,17 @@ func closeReason(r *http.Request) string {
 }
 
 func (h *Handler) channels(w http.ResponseWriter, r *http.Request) {
-	inList(h, w, r, func(vhost string) []api.Channel { return h.openChannels(r, vhost) }, func(c api.Channel) string { return c.Name })
+	rows := func(vhost string) []api.Channel { return h.openChannels(r, vhost, everything) }
+	inList(h, w, r, rows, func(c api.Channel) string { return c.Name })
 }
 
 func (h *Handler) channel(w http.ResponseWriter, r *http.Request) {
-	all := h.openChannels(r, "")
+	connection, _, _ := strings.CutLast(r.PathValue("name"), " (")
+	vhost := "" // a session that awaits its sidecar has channels, but no connection
+	if clients := h.clients(r, connection); len(clients) == 1 {
+		vhost = clients[0].Vhost
+	}
+	all := h.openChannels(r, vhost, core.Selection{Kind: core.OfConnection, Name: connection})
 	i := slices.IndexFunc(all, func(c api.Channel) bool { return c.Name == r.PathValue("name") })
 	if i < 0 {
 		notFound(w, r)
@@ -154,7 +160,7 @@ func (h *Handler) channel(w http.ResponseWriter, r *http.Request) {
 	}
 	unread(r) // succeed even if other vhosts cannot be read
 	row := api.ChannelDetails{Channel: all[i], ConsumerDetails: []api.Consumer{}}
-	for _, c := range h.state(r).Consumers(row.Vhost) {
+	for _, c := range h.state(r).Consumers(row.Vhost, core.Selection{Kind: core.OfChannel, Name: connection, Channel: row.Number}) {
 		if c.ChannelDetails.Name == row.Name {
 			row.ConsumerDetails = append(row.ConsumerDetails, c)
 		}
@@ -163,5 +169,5 @@ func (h *Handler) channel(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) consumers(w http.ResponseWriter, r *http.Request) {
-	inList(h, w, r, h.state(r).Consumers, func(c api.Consumer) string { return c.ConsumerTag })
+	inList(h, w, r, selecting(h.state(r).Consumers, everything), func(c api.Consumer) string { return c.ConsumerTag })
 }

@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/core"
 )
 
-func (f *fake) Connections(context.Context) []api.Connection {
-	return []api.Connection{
+func (f *fake) ConnectionsNamed(_ context.Context, name string) []api.Connection {
+	return slices.DeleteFunc([]api.Connection{
 		{Name: "a -> b", UserProvidedName: "Billing worker", User: "u", Vhost: "/", Channels: 2},
 		{Name: "c -> d", ContainerID: "shop-1", User: "policymaker", Vhost: "other"},
-	}
+	}, func(c api.Connection) bool { return name != "" && c.Name != name })
 }
 
 func (f *fake) CloseConnection(_ context.Context, name, reason string) (bool, error) {
@@ -25,7 +26,7 @@ func (f *fake) CloseConnection(_ context.Context, name, reason string) (bool, er
 
 func (f *fake) ConnectionsByUser(ctx context.Context) map[string]int {
 	users := map[string]int{}
-	for _, c := range f.Connections(ctx) {
+	for _, c := range f.ConnectionsNamed(ctx, "") {
 		users[c.User]++
 	}
 	return users
@@ -35,7 +36,14 @@ func (f *fake) CloseConnectionsOf(_ context.Context, user, _, reason string) err
 	return f.called("close those of %s: %s", user, reason)
 }
 
-func (f *fake) Channels(vhost string) []api.Channel {
+func (f *fake) CountChannels(vhosts []string, match func(user, owner string) bool) (count int) {
+	for _, vhost := range vhosts {
+		count += len(slices.DeleteFunc(f.Channels(vhost, everything), func(c api.Channel) bool { return !match(c.User, c.Owner) }))
+	}
+	return count
+}
+
+func (f *fake) Channels(vhost string, _ core.Selection) []api.Channel {
 	if vhost != "" && vhost != "/" {
 		return nil
 	}

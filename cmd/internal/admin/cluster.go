@@ -39,7 +39,7 @@ func (h *Handler) overview(w http.ResponseWriter, r *http.Request) {
 	o.Traffic, o.QueueTotals = state.Traffic(vhosts, spans), state.Totals(vhosts, spans)
 	o.ObjectTotals = state.ObjectTotals(vhosts)
 	o.ObjectTotals.Connections = h.countClients(r)
-	o.ObjectTotals.Channels = len(h.openChannels(r, ""))
+	o.ObjectTotals.Channels = state.CountChannels(vhosts, func(user, owner string) bool { return seesAll(r) || caller(r).Is(user, owner) })
 	o.UnavailableVhosts = unread(r)
 	for _, l := range listeners {
 		if l.Protocol == "http" || l.Protocol == "https" {

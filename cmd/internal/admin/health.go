@@ -226,8 +226,12 @@ func (h *Handler) whileRunning(next http.HandlerFunc) http.HandlerFunc {
 			return
 		}
 		if h.o.Health.Service().Ready {
-			for _, v := range h.state(r).Vhosts() {
-				if ((vhost == "" && !v.Restoring) || v.Name == vhost) && v.ClusterState[h.o.Cluster.Name()] == "stopped" {
+			names := []string{vhost}
+			if vhost == "" {
+				names = h.state(r).VhostNames()
+			}
+			for _, v := range h.state(r).VhostsNamed(names...) {
+				if (!v.Restoring || v.Name == vhost) && v.ClusterState[h.o.Cluster.Name()] == "stopped" {
 					which := fmt.Sprint("its Raft group ", v.Group)
 					if v.Fragments > 0 {
 						which = fmt.Sprint("one of its Raft groups ", v.Groups)

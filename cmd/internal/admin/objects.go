@@ -147,7 +147,11 @@ func (h *Handler) bindingBetween(w http.ResponseWriter, r *http.Request, toQueue
 
 func (h *Handler) bindingsAt(r *http.Request, at api.BindingRef) []api.Binding {
 	rows := []api.Binding{}
-	for _, b := range h.state(r).Bindings(at.Vhost) {
+	selection := core.Selection{Kind: core.ToExchange, Name: at.Destination}
+	if at.ToQueue {
+		selection.Kind = core.OfQueue
+	}
+	for _, b := range h.state(r).Bindings(at.Vhost, selection) {
 		if b.Source == at.Source && b.Destination == at.Destination && (b.DestinationType == "queue") == at.ToQueue {
 			rows = append(rows, b)
 		}

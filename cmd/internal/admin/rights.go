@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/core"
 )
 
 // A caller's tags decide its rights, as in RabbitMQ. Any of the four management tags lets it see
@@ -109,8 +110,8 @@ type scoped struct {
 
 var _ State = scoped{}
 
-func (s scoped) Vhosts() []api.Vhost {
-	return slices.DeleteFunc(s.all.Vhosts(), func(v api.Vhost) bool { return !s.may(v.Name) })
+func (s scoped) VhostsNamed(names ...string) []api.Vhost {
+	return slices.DeleteFunc(s.all.VhostsNamed(names...), func(v api.Vhost) bool { return !s.may(v.Name) })
 }
 
 func (s scoped) Queue(vhost, name string, spans api.Ranges) (api.Queue, bool) {
@@ -120,7 +121,7 @@ func (s scoped) Queue(vhost, name string, spans api.Ranges) (api.Queue, bool) {
 	return s.all.Queue(vhost, name, spans)
 }
 
-// PickQueues, Traffic, Totals and ObjectTotals need no filter by the caller's permissions, because
+// PickQueues, Traffic and the totals need no filter by the caller's permissions, because
 // their callers get the vhosts from this State. Likewise, QueuesAt gets its queues from PickQueues.
 func (s scoped) PickQueues(p api.QueuePick) ([]api.QueueRef, int, int) { return s.all.PickQueues(p) }
 
@@ -136,10 +137,25 @@ func (s scoped) VhostNames() []string {
 
 func (s scoped) HasVhost(name string) bool { return s.may(name) && s.all.HasVhost(name) }
 
-func (s scoped) Exchanges(vhost string) []api.Exchange { return within(s, vhost, s.all.Exchanges) }
-func (s scoped) Bindings(vhost string) []api.Binding   { return within(s, vhost, s.all.Bindings) }
-func (s scoped) Consumers(vhost string) []api.Consumer { return within(s, vhost, s.all.Consumers) }
-func (s scoped) Channels(vhost string) []api.Channel   { return within(s, vhost, s.all.Channels) }
+func (s scoped) Exchanges(vhost string, of core.Selection) []api.Exchange {
+	return within(s, vhost, selecting(s.all.Exchanges, of))
+}
+
+func (s scoped) Bindings(vhost string, of core.Selection) []api.Binding {
+	return within(s, vhost, selecting(s.all.Bindings, of))
+}
+
+func (s scoped) Consumers(vhost string, of core.Selection) []api.Consumer {
+	return within(s, vhost, selecting(s.all.Consumers, of))
+}
+
+func (s scoped) Channels(vhost string, of core.Selection) []api.Channel {
+	return within(s, vhost, selecting(s.all.Channels, of))
+}
+
+func (s scoped) CountChannels(vhosts []string, match func(user, owner string) bool) int {
+	return s.all.CountChannels(vhosts, match)
+}
 
 func (s scoped) Traffic(vhosts []string, spans api.Ranges) api.Traffic {
 	return s.all.Traffic(vhosts, spans)

@@ -12,13 +12,13 @@ import (
 
 // Sessions lists the named sessions of a vhost ("" for all), and ends them.
 type Sessions interface {
-	Sessions(vhost string) []api.Session
+	SessionsWithID(vhost, id string) []api.Session
 	// CloseSession ends a session, attached or not, and requeues its unsettled deliveries. Errors:
 	// NotFound, Unavailable.
 	CloseSession(ctx context.Context, by string, s api.Session) error
 	// RevokeSessions cancels the wills, and requeues the deliveries, of the named sessions whose local users
 	// have lost access. A background task does the same, also for the vhosts that are unavailable now.
-	RevokeSessions(ctx context.Context)
+	RevokeSessions(ctx context.Context, vhosts []string)
 }
 
 func (h *Handler) sessionRoutes() router {
@@ -32,8 +32,8 @@ func (h *Handler) sessionRoutes() router {
 
 // seenSessions returns the caller's own sessions, or all sessions for monitors and administrators.
 // An id is enough to take over a session, but only for that session's user.
-func (h *Handler) seenSessions(r *http.Request, vhost string) []api.Session {
-	all := h.on(r).Sessions.Sessions(vhost)
+func (h *Handler) seenSessions(r *http.Request, vhost, id string) []api.Session {
+	all := h.on(r).Sessions.SessionsWithID(vhost, id)
 	if seesAll(r) {
 		return all
 	}
@@ -42,7 +42,7 @@ func (h *Handler) seenSessions(r *http.Request, vhost string) []api.Session {
 
 func (h *Handler) sessions(w http.ResponseWriter, r *http.Request) {
 	if vhost, ok := h.inVhost(w, r); ok {
-		list(w, r, h.seenSessions(r, vhost), func(s api.Session) string { return s.ID }, func(s api.Session) string { return s.User })
+		list(w, r, h.seenSessions(r, vhost, ""), func(s api.Session) string { return s.ID }, func(s api.Session) string { return s.User })
 	}
 }
 
@@ -55,7 +55,11 @@ func (h *Handler) namedSession(w http.ResponseWriter, r *http.Request) (api.Sess
 	}
 	query := r.URL.Query()
 	user, id := query.Get("user"), r.PathValue("id")
-	found := slices.DeleteFunc(h.seenSessions(r, vhost), func(s api.Session) bool {
+	exactID := id
+	if strings.Contains(id, " ") { // it may stand for another character
+		exactID = ""
+	}
+	found := slices.DeleteFunc(h.seenSessions(r, vhost, exactID), func(s api.Session) bool {
 		typed := strings.Replace(s.ID, "\u00a0", " ", 1) // the broker's own ids have a no-break space
 		otherID := s.ID != id && typed != id
 		otherUser := user != "" && s.User != user

@@ -8,12 +8,14 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-func (f *fake) Sessions(string) []api.Session { return append([]api.Session{}, f.sessions...) }
+func (f *fake) SessionsWithID(_, _ string) []api.Session {
+	return append([]api.Session{}, f.sessions...)
+}
 func (f *fake) CloseSession(_ context.Context, by string, s api.Session) error {
 	return f.called("%s closes %s of %s in %s", by, s.ID, s.User, s.Vhost)
 }
 
-func (*fake) RevokeSessions(context.Context) {}
+func (*fake) RevokeSessions(context.Context, []string) {}
 
 func TestSessionsAreSeenByTheirUserAndByMonitors(t *testing.T) {
 	f := &fake{vhost: "/", sessions: []api.Session{{ID: "a", User: "guest", Vhost: "/"}, {ID: "b", User: "management", Vhost: "/"}}}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/core"
 )
 
 // inVhost returns the {vhost} in the path, or "" if the route has none. For an unknown or hidden
@@ -25,6 +26,14 @@ func (h *Handler) inVhost(w http.ResponseWriter, r *http.Request) (string, bool)
 		return "", false
 	}
 	return name, true
+}
+
+// everything selects all rows of a listing.
+var everything core.Selection
+
+// selecting binds a listing to a selection.
+func selecting[T any](rows func(string, core.Selection) []T, of core.Selection) func(string) []T {
+	return func(vhost string) []T { return rows(vhost, of) }
 }
 
 // inList serves the rows of the vhost in the path, or of all vhosts.
@@ -140,7 +149,8 @@ func (h *Handler) queue(w http.ResponseWriter, r *http.Request) {
 		May:             h.o.Accounts.MayUse(r.Context(), caller(r).Name, vhost, q.Name),
 	}
 	if q.Consumers > 0 {
-		row.ConsumerDetails = slices.DeleteFunc(h.state(r).Consumers(vhost), func(c api.Consumer) bool { return c.Queue.Name != q.Name })
+		consumers := h.state(r).Consumers(vhost, core.Selection{Kind: core.OfQueue, Name: q.Name})
+		row.ConsumerDetails = slices.DeleteFunc(consumers, func(c api.Consumer) bool { return c.Queue.Name != q.Name })
 	}
 	if len(row.ConsumerDetails) == 1 && row.ConsumerDetails[0].Exclusive {
 		row.ExclusiveConsumerTag = &row.ConsumerDetails[0].ConsumerTag
@@ -166,20 +176,20 @@ func (h *Handler) queueBindings(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
-	rows := slices.DeleteFunc(h.state(r).Bindings(vhost), func(b api.Binding) bool {
+	rows := slices.DeleteFunc(h.state(r).Bindings(vhost, core.Selection{Kind: core.OfQueue, Name: name}), func(b api.Binding) bool {
 		return b.DestinationType != "queue" || b.Destination != name
 	})
 	list(w, r, rows, func(b api.Binding) string { return b.Source })
 }
 
 func (h *Handler) exchanges(w http.ResponseWriter, r *http.Request) {
-	inList(h, w, r, h.state(r).Exchanges, func(x api.Exchange) string { return x.Name })
+	inList(h, w, r, selecting(h.state(r).Exchanges, everything), func(x api.Exchange) string { return x.Name })
 }
 
 func (h *Handler) exchange(w http.ResponseWriter, r *http.Request) {
 	name := exchangeName(r.PathValue("name"))
 	details := func(vhost string) (rows []api.ExchangeDetails) {
-		for _, x := range h.state(r).Exchanges(vhost) {
+		for _, x := range h.state(r).Exchanges(vhost, core.Selection{Kind: core.OfExchange, Name: name}) {
 			if x.Name == name {
 				may := h.o.Accounts.MayUse(r.Context(), caller(r).Name, vhost, cmp.Or(name, "amq.default"))
 				rows = append(rows, api.ExchangeDetails{Exchange: x, May: may})
@@ -199,12 +209,16 @@ func (h *Handler) exchangeBindings(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
+	selection := core.Selection{Kind: core.OfExchange, Name: name}
 	if (end != "source" && end != "destination") ||
-		!slices.ContainsFunc(h.state(r).Exchanges(vhost), func(x api.Exchange) bool { return x.Name == name }) {
+		!slices.ContainsFunc(h.state(r).Exchanges(vhost, selection), func(x api.Exchange) bool { return x.Name == name }) {
 		notFound(w, r)
 		return
 	}
-	rows := slices.DeleteFunc(h.state(r).Bindings(vhost), func(b api.Binding) bool {
+	if end == "destination" {
+		selection.Kind = core.ToExchange
+	}
+	rows := slices.DeleteFunc(h.state(r).Bindings(vhost, selection), func(b api.Binding) bool {
 		if end == "source" {
 			return b.Source != name
 		}
@@ -214,5 +228,5 @@ func (h *Handler) exchangeBindings(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) bindings(w http.ResponseWriter, r *http.Request) {
-	inList(h, w, r, h.state(r).Bindings, func(b api.Binding) string { return b.Destination })
+	inList(h, w, r, selecting(h.state(r).Bindings, everything), func(b api.Binding) string { return b.Destination })
 }

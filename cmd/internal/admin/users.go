@@ -19,17 +19,19 @@ type Accounts interface {
 	// MayUse returns the permissions that a user has for a queue: configure, write, read.
 	MayUse(ctx context.Context, user, vhost, queue string) []string
 	Users() []api.User
-	Permissions() []api.Permission
-	TopicPermissions() []api.TopicPermission
+	User(name string) (api.User, bool)
+	// Permissions and TopicPermissions list those of a user in a vhost. "" matches any.
+	Permissions(user, vhost string) []api.Permission
+	TopicPermissions(user, vhost string) []api.TopicPermission
 	PutUser(ctx context.Context, by, name string, u api.NewUser) error
 	DeleteUser(ctx context.Context, by, name string) error
 	// CheckLockout returns a Conflict if the changes would leave no administrator. A deletion has only a name.
 	CheckLockout(ctx context.Context, changes ...api.NewUser) error
 	// SetUserLimit sets one of a user's limits. A negative value removes it.
 	SetUserLimit(ctx context.Context, by, user, limit string, value int) error
-	SetPermission(ctx context.Context, by string, p api.Permission) error
+	SetPermission(ctx context.Context, by string, p ...api.Permission) error
 	ClearPermission(ctx context.Context, by, user, vhost string) error
-	SetTopicPermission(ctx context.Context, by string, p api.TopicPermission) error
+	SetTopicPermission(ctx context.Context, by string, p ...api.TopicPermission) error
 	// ClearTopicPermission removes a user's topic permission for an exchange, or for all exchanges of
 	// the vhost if exchange is "".
 	ClearTopicPermission(ctx context.Context, by, user, vhost, exchange string) error
@@ -83,21 +85,13 @@ func changed(w http.ResponseWriter, r *http.Request, isNew bool, err error) {
 	}
 }
 
-func (h *Handler) findUser(name string) (api.User, bool) {
-	all := h.o.Accounts.Users()
-	if i := slices.IndexFunc(all, func(u api.User) bool { return u.Name == name }); i >= 0 {
-		return all[i], true
-	}
-	return api.User{}, false
-}
-
 func (h *Handler) users(w http.ResponseWriter, r *http.Request) {
 	list(w, r, h.o.Accounts.Users(), func(u api.User) string { return u.Name })
 }
 
 func (h *Handler) usersWithoutPermissions(w http.ResponseWriter, r *http.Request) {
 	permitted := map[string]bool{}
-	for _, p := range h.o.Accounts.Permissions() {
+	for _, p := range h.o.Accounts.Permissions("", "") {
 		permitted[p.User] = true
 	}
 	rows := slices.DeleteFunc(h.o.Accounts.Users(), func(u api.User) bool { return permitted[u.Name] })
@@ -105,7 +99,7 @@ func (h *Handler) usersWithoutPermissions(w http.ResponseWriter, r *http.Request
 }
 
 func (h *Handler) user(w http.ResponseWriter, r *http.Request) {
-	u, ok := h.findUser(r.PathValue("user"))
+	u, ok := h.o.Accounts.User(r.PathValue("user"))
 	if !ok {
 		notFound(w, r)
 		return
@@ -124,7 +118,7 @@ func (h *Handler) putUser(w http.ResponseWriter, r *http.Request) {
 	if u.Password == nil && u.PasswordHash == nil && u.HashingAlgorithm != "" {
 		u.PasswordHash = new("") // the topology operator omits the empty hash of a user without a password
 	}
-	_, there := h.findUser(r.PathValue("user"))
+	_, there := h.o.Accounts.User(r.PathValue("user"))
 	err := h.o.Accounts.PutUser(r.Context(), caller(r).Name, r.PathValue("user"), u.NewUser)
 	if err == nil {
 		err = h.putUserExtras(r, u.userExtras, !there)
@@ -162,11 +156,23 @@ func (h *Handler) putUserExtras(r *http.Request, x userExtras, isNew bool) (err 
 }
 
 func (h *Handler) deleteUser(w http.ResponseWriter, r *http.Request) {
+	vhosts := h.vhostsOf(r.PathValue("user"))
 	err := h.o.Accounts.DeleteUser(r.Context(), caller(r).Name, r.PathValue("user"))
 	if err == nil {
-		h.o.Sessions.RevokeSessions(r.Context())
+		h.o.Sessions.RevokeSessions(r.Context(), vhosts)
 	}
 	changed(w, r, false, err)
+}
+
+// vhostsOf returns the vhosts in which some users have permissions.
+func (h *Handler) vhostsOf(users ...string) (vhosts []string) {
+	for _, user := range users {
+		for _, p := range h.o.Accounts.Permissions(user, "") {
+			vhosts = append(vhosts, p.Vhost)
+		}
+	}
+	slices.Sort(vhosts)
+	return slices.Compact(vhosts)
 }
 
 // deleteUsers deletes the listed users, and ignores those that do not exist.
@@ -183,13 +189,14 @@ func (h *Handler) deleteUsers(w http.ResponseWriter, r *http.Request) {
 		done(w, err)
 		return
 	}
+	vhosts := h.vhostsOf(b.Users...)
 	for _, name := range b.Users {
 		if err := h.o.Accounts.DeleteUser(r.Context(), caller(r).Name, name); err != nil && !errors.Is(err, api.ErrNoUser) {
 			done(w, err)
 			return
 		}
 	}
-	h.o.Sessions.RevokeSessions(r.Context())
+	h.o.Sessions.RevokeSessions(r.Context(), vhosts)
 	done(w, nil)
 }
 
@@ -204,7 +211,7 @@ func of(r *http.Request, user, vhost string) bool {
 // known writes 404 and returns false if the path names a user or a vhost that does not exist.
 func (h *Handler) known(w http.ResponseWriter, r *http.Request) bool {
 	if name := r.PathValue("user"); name != "" {
-		if _, ok := h.findUser(name); !ok {
+		if _, ok := h.o.Accounts.User(name); !ok {
 			notFound(w, r)
 			return false
 		}
@@ -213,16 +220,24 @@ func (h *Handler) known(w http.ResponseWriter, r *http.Request) bool {
 	return ok
 }
 
+// permissionsAt lists the permissions that match the request's path.
+func (h *Handler) permissionsAt(r *http.Request) []api.Permission {
+	return h.o.Accounts.Permissions(r.PathValue("user"), r.PathValue("vhost"))
+}
+
+func (h *Handler) topicPermissionsAt(r *http.Request) []api.TopicPermission {
+	return h.o.Accounts.TopicPermissions(r.PathValue("user"), r.PathValue("vhost"))
+}
+
 func (h *Handler) permissions(w http.ResponseWriter, r *http.Request) {
 	if h.known(w, r) {
-		rows := slices.DeleteFunc(h.o.Accounts.Permissions(), func(p api.Permission) bool { return !of(r, p.User, p.Vhost) })
-		list(w, r, rows, func(p api.Permission) string { return p.User })
+		list(w, r, h.permissionsAt(r), func(p api.Permission) string { return p.User })
 	}
 }
 
 // ownPermissions lists the caller's permissions, so that the web UI offers only what is allowed.
 func (h *Handler) ownPermissions(w http.ResponseWriter, r *http.Request) {
-	rows := slices.DeleteFunc(h.o.Accounts.Permissions(), func(p api.Permission) bool { return !caller(r).Is(p.User, "") })
+	rows := slices.DeleteFunc(h.o.Accounts.Permissions(caller(r).Name, ""), func(p api.Permission) bool { return !caller(r).Is(p.User, "") })
 	if who := caller(r).External; who != nil {
 		rows = outline(who, h.on(r).State.VhostNames())
 	}
@@ -246,9 +261,8 @@ func outline(who *auth.Identity, vhosts []string) []api.Permission {
 }
 
 func (h *Handler) permission(w http.ResponseWriter, r *http.Request) {
-	all := h.o.Accounts.Permissions()
-	if i := slices.IndexFunc(all, func(p api.Permission) bool { return of(r, p.User, p.Vhost) }); i >= 0 {
-		answerRow(w, r, all[i])
+	if rows := h.permissionsAt(r); len(rows) > 0 {
+		answerRow(w, r, rows[0])
 		return
 	}
 	notFound(w, r)
@@ -260,7 +274,7 @@ func (h *Handler) putPermission(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	p.User, p.Vhost = r.PathValue("user"), r.PathValue("vhost")
-	there := slices.ContainsFunc(h.o.Accounts.Permissions(), func(p api.Permission) bool { return of(r, p.User, p.Vhost) })
+	there := len(h.permissionsAt(r)) > 0
 	changed(w, r, !there, h.o.Accounts.SetPermission(r.Context(), caller(r).Name, p))
 }
 
@@ -270,7 +284,7 @@ func (h *Handler) clearPermission(w http.ResponseWriter, r *http.Request) {
 
 func (h *Handler) topicPermissions(w http.ResponseWriter, r *http.Request) {
 	if h.known(w, r) {
-		rows := slices.DeleteFunc(h.o.Accounts.TopicPermissions(), func(p api.TopicPermission) bool { return !of(r, p.User, p.Vhost) })
+		rows := h.topicPermissionsAt(r)
 		if len(rows) == 0 && r.PathValue("user") != "" && r.PathValue("vhost") != "" {
 			notFound(w, r)
 			return
@@ -290,9 +304,7 @@ func (h *Handler) putTopicPermission(w http.ResponseWriter, r *http.Request) {
 		done(w, err)
 		return
 	}
-	there := slices.ContainsFunc(h.o.Accounts.TopicPermissions(), func(q api.TopicPermission) bool {
-		return of(r, q.User, q.Vhost) && q.Exchange == p.Exchange
-	})
+	there := slices.ContainsFunc(h.topicPermissionsAt(r), func(q api.TopicPermission) bool { return q.Exchange == p.Exchange })
 	changed(w, r, !there, h.o.Accounts.SetTopicPermission(r.Context(), caller(r).Name, p))
 }
 
@@ -306,7 +318,12 @@ func (h *Handler) userLimits(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	rows := []api.UserLimits{}
-	for _, u := range h.o.Accounts.Users() {
+	u, named := h.o.Accounts.User(r.PathValue("user"))
+	users := []api.User{u}
+	if !named {
+		users = h.o.Accounts.Users()
+	}
+	for _, u := range users {
 		if len(u.Limits) > 0 && of(r, u.Name, "") {
 			rows = append(rows, api.UserLimits{User: u.Name, Value: u.Limits})
 		}

@@ -50,12 +50,11 @@ func (h *Handler) vhostRoutes() router {
 }
 
 func (h *Handler) vhosts(w http.ResponseWriter, r *http.Request) {
-	list(w, r, h.state(r).Vhosts(), func(v api.Vhost) string { return v.Name })
+	list(w, r, h.state(r).VhostsNamed(h.state(r).VhostNames()...), func(v api.Vhost) string { return v.Name })
 }
 
 func (h *Handler) vhost(w http.ResponseWriter, r *http.Request) {
-	one(h, w, r, func(string) []api.Vhost { return h.state(r).Vhosts() },
-		func(v api.Vhost) bool { return v.Name == r.PathValue("vhost") })
+	one(h, w, r, func(name string) []api.Vhost { return h.state(r).VhostsNamed(name) }, func(api.Vhost) bool { return true })
 }
 
 func (h *Handler) putVhost(w http.ResponseWriter, r *http.Request) {

@@ -58,7 +58,7 @@ func TestAnImportInPartsEqualsAnImportAtOnce(t *testing.T) {
 					t.Errorf("parts of %d bytes: %v\ngot %+v\nwant %+v", partBytes, err, sum, whole)
 				}
 			}
-			got, _ := json.Marshal([]any{n.management.Definitions("v"), n.accounts.Permissions()})
+			got, _ := json.Marshal([]any{n.management.Definitions("v"), n.accounts.Permissions("", "")})
 			if partBytes == 0 {
 				want = string(got)
 			} else if string(got) != want {

@@ -184,7 +184,7 @@ func hashOf(sources []definitions.Source) string {
 // firstState returns the users and vhosts of a new cluster.
 func (l *loader) firstState() definitions.State {
 	state := management.DefinitionRules()
-	state.Users = []string{l.cfg.DefaultUser}
+	state.HasUser = func(name string) bool { return name == l.cfg.DefaultUser }
 	state.Vhost = func(name string) (definitions.Vhost, bool) { return definitions.Vhost{}, name == l.cfg.DefaultVhost }
 	return state
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/counters"
 )
 
 // StreamInfo has the fields of a queue listing that only streams have.
@@ -77,4 +78,44 @@ func (b BindingInfo) Compare(x BindingInfo) int {
 	}
 	return cmp.Or(cmp.Compare(b.Source, x.Source), cmp.Compare(b.Destination, x.Destination), cmp.Compare(b.Key, x.Key),
 		cmp.Compare(kind(b), kind(x)), bytes.Compare(b.Arguments, x.Arguments))
+}
+
+// VhostInfo is a vhost, for listings.
+type VhostInfo struct {
+	Name, ID  string
+	Queues    int
+	Exchanges int // the default one included
+	Consumers int
+	Sessions  int
+	Named     int // named sessions
+	Detached  int // named sessions without a connection
+	// Ready and Unacknowledged count messages.
+	Ready, Unacknowledged uint64
+	Delayed               int // messages that wait at x-delayed-message exchanges
+	// Retained counts MQTT's retained messages, and RetainedBytes their size with topics and properties.
+	Retained      int
+	RetainedBytes int64
+	// StoredBytes is the size of its messages in any state. A message counts once for each queue that has it.
+	StoredBytes uint64
+	MemoryBytes uint64 // approximate
+	// MaxQueues and MaxConnections are -1 for no limit.
+	MaxQueues, MaxConnections int64
+	// Fragments is set if the vhost is fragmented, and Fragment is the index of this group's fragment.
+	// The counts then cover only this fragment.
+	Fragments entry.Fragments
+	Fragment  int
+	// Backlogged is set while the vhost's commands are deferred because of a work limit, and
+	// TearingDown if they wait for the removal of a channel, session, queue or exchange.
+	Backlogged, TearingDown bool
+}
+
+// ExchangeInfo is an exchange, for listings.
+type ExchangeInfo struct {
+	Vhost, Name, Type             string
+	Durable, AutoDelete, Internal bool
+	Arguments                     []byte // a field table, as declared
+	Policy, OperatorPolicy        string // names of the effective policies, "" for none
+	Counters                      counters.ExchangeCounters
+	Delayed                       int           // messages that wait at an x-delayed-message exchange
+	Hashing                       entry.Hashing // 0 unless it is a hashing exchange
 }

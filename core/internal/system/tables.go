@@ -17,6 +17,7 @@ type Tables struct {
 	topicPermissions []*topicPermission // by user, vhost and exchange
 	registry         vhostRegistry
 	parameters       []*parameter // by vhost and name
+	lastChange       *Change      // nil until the first change after loading
 }
 
 // Row is a part of the tables that is stored and hashed as a whole. It is a pointer, which stays the
@@ -173,6 +174,23 @@ func search[T named](list []T, first, second, third string) (int, bool) {
 		have := row.names()
 		return slices.CompareFunc(have[:], names[:], strings.Compare)
 	})
+}
+
+// rowsOf returns the rows of a user in a vhost, from a list that is sorted by those. "" matches any.
+func rowsOf[T named](list []T, user, vhost string) (rows []T) {
+	if user != "" {
+		from, _ := search(list, user, vhost, "")
+		list = list[from:]
+	}
+	for _, row := range list {
+		names := row.names()
+		if (user == "" || names[0] == user) && (vhost == "" || names[1] == vhost) {
+			rows = append(rows, row)
+		} else if user != "" {
+			break
+		}
+	}
+	return rows
 }
 
 func loadSorted[T named](list *[]T, row T, c *codec.Coder) Row {

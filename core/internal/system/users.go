@@ -99,10 +99,22 @@ func (t *Tables) AccessVersion() uint64 { return t.accessVersion.Version }
 func (t *Tables) Users() []UserInfo {
 	list := make([]UserInfo, 0, len(t.users))
 	for _, u := range t.users {
-		list = append(list, UserInfo{Name: u.Name, Hash: u.Hash, Algorithm: u.Algorithm, Tags: splitTags(u.Tags),
-			MaxConnections: int(u.MaxConnections) - 1, MaxChannels: int(u.MaxChannels) - 1, Created: u.Created, Revised: u.Revised})
+		list = append(list, u.info())
 	}
 	return list
+}
+
+// User returns a user, and whether it exists.
+func (t *Tables) User(name string) (UserInfo, bool) {
+	if at, ok := search(t.users, name, "", ""); ok {
+		return t.users[at].info(), true
+	}
+	return UserInfo{Name: name}, false
+}
+
+func (u *user) info() UserInfo {
+	return UserInfo{Name: u.Name, Hash: u.Hash, Algorithm: u.Algorithm, Tags: splitTags(u.Tags),
+		MaxConnections: int(u.MaxConnections) - 1, MaxChannels: int(u.MaxChannels) - 1, Created: u.Created, Revised: u.Revised}
 }
 
 func splitTags(tags string) []string {
@@ -113,18 +125,24 @@ func splitTags(tags string) []string {
 }
 
 // Permissions lists what users may do, by user and vhost.
-func (t *Tables) Permissions() []PermissionInfo {
-	list := make([]PermissionInfo, 0, len(t.permissions))
-	for _, p := range t.permissions {
+func (t *Tables) Permissions() []PermissionInfo { return t.PermissionsOf("", "") }
+
+// PermissionsOf lists the permissions of a user in a vhost. "" matches any.
+func (t *Tables) PermissionsOf(user, vhost string) []PermissionInfo {
+	list := []PermissionInfo{}
+	for _, p := range rowsOf(t.permissions, user, vhost) {
 		list = append(list, PermissionInfo(*p))
 	}
 	return list
 }
 
 // TopicPermissions lists topic permissions, by user, vhost and exchange.
-func (t *Tables) TopicPermissions() []TopicPermissionInfo {
-	list := make([]TopicPermissionInfo, 0, len(t.topicPermissions))
-	for _, p := range t.topicPermissions {
+func (t *Tables) TopicPermissions() []TopicPermissionInfo { return t.TopicPermissionsOf("", "") }
+
+// TopicPermissionsOf is PermissionsOf for topic permissions.
+func (t *Tables) TopicPermissionsOf(user, vhost string) []TopicPermissionInfo {
+	list := []TopicPermissionInfo{}
+	for _, p := range rowsOf(t.topicPermissions, user, vhost) {
 		list = append(list, TopicPermissionInfo(*p))
 	}
 	return list

@@ -138,12 +138,25 @@ func (v RegisteredVhost) Groups() []uint64 { return groupsOf(v.Group, v.Fragment
 // VhostsVersion changes whenever RegisteredVhosts does. It is 0 before the first vhost.
 func (t *Tables) VhostsVersion() uint64 { return t.registry.Version }
 
+// VhostsIn returns the number of vhosts and fragments in a data group.
+func (t *Tables) VhostsIn(group uint64) int { return t.registry.inGroup[group] }
+
 // RegisteredVhosts lists the vhosts of the whole cluster and the tombstones of deleted ones, by
 // name and ID.
 func (t *Tables) RegisteredVhosts() []RegisteredVhost {
-	list := make([]RegisteredVhost, 0, len(t.registry.list))
+	return t.registeredWhere(make([]RegisteredVhost, 0, len(t.registry.list)), func(*registered) bool { return true })
+}
+
+// RelocatedVhosts lists those of RegisteredVhosts that were asked to move.
+func (t *Tables) RelocatedVhosts() []RegisteredVhost {
+	return t.registeredWhere(nil, func(r *registered) bool { return r.Relocation != entry.Relocation{} })
+}
+
+func (t *Tables) registeredWhere(list []RegisteredVhost, match func(*registered) bool) []RegisteredVhost {
 	for _, r := range t.registry.list {
-		list = append(list, t.registeredInfo(r))
+		if match(r) {
+			list = append(list, t.registeredInfo(r))
+		}
 	}
 	slices.SortFunc(list, func(a, b RegisteredVhost) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
 	return list

@@ -1,6 +1,7 @@
 package accounts
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -25,6 +26,7 @@ const (
 	// accessInterval is the interval of the task that copies users and vhosts from the system group.
 	accessInterval = 250 * time.Millisecond
 	accessTimeout  = 10 * time.Second // limits the wait for a change to be applied
+	batchMax       = 100              // the commands of an import in one entry
 )
 
 // Events publishes changes on the event exchange. *events.Hub is one.
@@ -61,7 +63,8 @@ type Service struct {
 	permits  atomic.Bool                               // false until the first Refresh, so that reports start closed
 
 	refreshing sync.Mutex
-	wake       task.Signal // signalled when a command may have changed the accounts
+	seen       *core.SystemChange // the last change that Refresh has copied
+	wake       task.Signal        // signalled when a command may have changed the accounts
 
 	mu      sync.Mutex
 	request uint64
@@ -83,9 +86,6 @@ func New(o Options) *Service {
 // Registry returns the users and their permissions.
 func (s *Service) Registry() *auth.Registry { return s.registry }
 
-// Vhost returns the system group's record of a vhost, and whether the vhost exists.
-func (s *Service) Vhost(name string) (core.RegisteredVhost, bool) { return s.homes.of(name) }
-
 // TagsReportReaders reports whether the cluster's readers of reports need a tag by default.
 func (s *Service) TagsReportReaders() bool { return !s.permits.Load() }
 
@@ -98,31 +98,62 @@ func (s *Service) Task(changes *task.Changes) task.Task {
 	return t
 }
 
-// Refresh copies the users, permissions, vhosts and login rules from the system group.
+// Refresh copies the changes of users, permissions, vhosts and login rules from the system group.
 func (s *Service) Refresh() {
 	s.refreshing.Lock()
 	defer s.refreshing.Unlock()
-	var version uint64
-	var users []core.UserInfo
-	var permissions []core.PermissionInfo
-	var topics []core.TopicPermissionInfo
-	known := s.registry.Version()
+	var update func() // compiles patterns, so it runs outside the view
 	moved := false
 	var rules map[string]string
 	s.o.View(func(m *core.View) {
+		changes, last, complete := m.ChangesAfter(s.seen)
+		replaced := !complete && last != s.seen // the same version of another history may have other contents
+		s.seen = last
 		s.permits.Store(!m.TagsReportReaders())
-		moved, rules = s.homes.refresh(m), s.ruleValues(m)
-		if version = m.AccessVersion(); version != known {
-			users, permissions, topics = m.Users(), m.Permissions(), m.TopicPermissions()
-			s.formers.Store(new(formerPasswords(m)))
+		if moved = replaced || s.homes.isBehind(m); moved {
+			s.homes.refresh(m, changes, complete)
+		}
+		rules = s.ruleValues(m)
+		version := m.AccessVersion()
+		if version == s.registry.Version() && !replaced {
+			return
+		}
+		s.formers.Store(new(formerPasswords(m)))
+		if complete {
+			accounts := changedAccounts(m, changes)
+			update = func() { s.registry.Amend(version, accounts) }
+		} else {
+			users, permissions, topics := m.Users(), m.Permissions(), m.TopicPermissions()
+			update = func() { s.registry.Update(version, users, permissions, topics) }
 		}
 	})
-	if version != known {
-		s.registry.Update(version, users, permissions, topics)
+	if update != nil {
+		update()
 	}
-	if (s.rules != nil && s.rules.Update(rules)) || moved || version != known {
+	if (s.rules != nil && s.rules.Update(rules)) || moved || update != nil {
 		s.changed()
 	}
+}
+
+// changedAccounts reads the users and permissions that changes name.
+func changedAccounts(m *core.View, changes []core.SystemChange) map[string]*auth.Account {
+	accounts, read := map[string]*auth.Account{}, map[[2]string]bool{}
+	for _, c := range changes {
+		if c.User == "" || read[[2]string{c.User, c.Vhost}] {
+			continue
+		}
+		read[[2]string{c.User, c.Vhost}] = true
+		if accounts[c.User] == nil {
+			u, exists := m.User(c.User)
+			accounts[c.User] = &auth.Account{UserInfo: u, Deleted: !exists}
+		}
+		if a := accounts[c.User]; c.Vhost != "" {
+			a.Vhosts = append(a.Vhosts, c.Vhost)
+			a.Permissions = append(a.Permissions, m.PermissionsOf(c.User, c.Vhost)...)
+			a.Topics = append(a.Topics, m.TopicPermissionsOf(c.User, c.Vhost)...)
+		}
+	}
+	return accounts
 }
 
 // Applied passes the results of applied commands to the changes that wait for them. It runs in the
@@ -165,18 +196,34 @@ func (s *Service) forget(request uint64) {
 	delete(s.waiting, request)
 }
 
-// change applies a command to the system group, and then audits it and publishes its event. It
-// returns api.ErrNoUser if the command is refused, or an error of Propose.
+// proposal is a command to the system group, with its line in the audit log.
+type proposal struct {
+	what    audit.Event
+	command func(request uint64) entry.Command
+}
+
+// change is changeAll for one command.
 func (s *Service) change(ctx context.Context, what audit.Event, command func(request uint64) entry.Command) error {
-	e, err := s.Propose(ctx, command)
-	switch {
-	case err != nil:
-		return err
-	case e.Kind == core.EffectRefused:
-		return api.ErrNoUser
+	return s.changeAll(ctx, []proposal{{what, command}})
+}
+
+// changeAll applies commands to the system group in batches, and then audits them and publishes their events. It
+// returns api.ErrNoUser if a command is refused, or an error of Propose.
+func (s *Service) changeAll(ctx context.Context, proposals []proposal) error {
+	for batch := range slices.Chunk(proposals, batchMax) {
+		results, err := s.proposeAll(ctx, batch)
+		for i, e := range results {
+			if e.Kind == core.EffectRefused {
+				err = cmp.Or(err, api.ErrNoUser)
+				continue
+			}
+			s.record(ctx, batch[i].what)
+			s.o.Events.Changed(batch[i].what.By, batch[i].command(0))
+		}
+		if err != nil {
+			return err
+		}
 	}
-	s.record(ctx, what)
-	s.o.Events.Changed(what.By, command(0))
 	return nil
 }
 
@@ -184,25 +231,42 @@ func (s *Service) change(ctx context.Context, what audit.Event, command func(req
 // registry reflects it. command builds the command for a request number. After an api.Unavailable
 // error the command may still be applied.
 func (s *Service) Propose(ctx context.Context, command func(request uint64) entry.Command) (core.Effect, error) {
-	if err := s.o.ReadOnly(); err != nil {
+	results, err := s.proposeAll(ctx, []proposal{{command: command}})
+	if err != nil {
 		return core.Effect{}, err
+	}
+	return results[0], nil
+}
+
+// proposeAll is Propose for several commands. With an error it returns the results of the first few.
+func (s *Service) proposeAll(ctx context.Context, batch []proposal) (results []core.Effect, err error) {
+	if err := s.o.ReadOnly(); err != nil {
+		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, accessTimeout)
 	defer cancel()
-	request, answer := s.expect()
-	defer s.forget(request)
-	if err := s.o.Submit(entry.Append(nil, command(request)), 1); err != nil {
-		return core.Effect{}, api.Unavailable{Err: fmt.Errorf("the system group cannot accept changes now: %w", err)}
+	var commands []byte
+	var answers []chan core.Effect
+	for _, p := range batch {
+		request, answer := s.expect()
+		defer s.forget(request)
+		commands, answers = entry.Append(commands, p.command(request)), append(answers, answer)
 	}
-	select {
-	case e := <-answer:
-		s.Refresh()
-		return e, nil
-	case <-ctx.Done():
-		return core.Effect{}, api.Unavailable{
-			Err: errors.New("timeout in the system group: the change may still be applied, so check before retrying"),
+	if err := s.o.Submit(commands, len(batch)); err != nil {
+		return nil, api.Unavailable{Err: fmt.Errorf("the system group cannot accept changes now: %w", err)}
+	}
+	for _, answer := range answers {
+		select {
+		case e := <-answer:
+			results = append(results, e)
+		case <-ctx.Done():
+			return results, api.Unavailable{
+				Err: errors.New("timeout in the system group: the change may still be applied, so check before retrying"),
+			}
 		}
 	}
+	s.Refresh()
+	return results, nil
 }
 
 // record writes the line of a change under the principal of its request.

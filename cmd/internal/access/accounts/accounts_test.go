@@ -19,6 +19,8 @@ import (
 // system is a system group that applies each command at once, with a Service and its audit log.
 type system struct {
 	*Service
+	group    *coretest.Driver
+	entries  int // that the Service has submitted
 	audited  []audit.Event
 	readOnly error
 }
@@ -28,15 +30,19 @@ func newSystem(t *testing.T) *system {
 	const node = 1
 	group := coretest.New(t)
 	group.Control(&entry.NodeUp{Node: node, Nonce: 1}, &entry.VhostPut{ID: "id", Name: "v", Groups: 1})
-	s := &system{}
+	s := &system{group: group}
 	s.Service = New(Options{
 		View: func(read func(*core.View)) { read(&group.Machine.View) },
-		Submit: func(commands []byte, _ int) error {
-			cmd, _, err := entry.Next(commands)
-			if err == nil {
-				s.Applied(node, &core.Effects{List: group.Batch(node, cmd)})
+		Submit: func(commands []byte, n int) (err error) {
+			batch := make([]entry.Command, n)
+			for i := range batch {
+				if batch[i], commands, err = entry.Next(commands); err != nil {
+					return err
+				}
 			}
-			return err
+			s.entries++
+			s.Applied(node, &core.Effects{List: group.Batch(node, batch...)})
+			return nil
 		},
 		ReadOnly: func() error { return s.readOnly },
 		Audit:    func(e audit.Event) { s.audited = append(s.audited, e) },

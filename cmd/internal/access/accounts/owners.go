@@ -85,14 +85,14 @@ func (s *Service) replaceStandIn(ctx context.Context, name string) error {
 	propose(func(request uint64) entry.Command {
 		return &entry.UserPut{Request: request, Name: standIn, Tags: strings.Join(u.Tags, ",")}
 	})
-	for _, p := range slices.DeleteFunc(s.TopicPermissions(), func(p api.TopicPermission) bool { return p.User != name }) {
+	for _, p := range s.TopicPermissions(name, "") {
 		propose(func(request uint64) entry.Command {
 			return &entry.TopicPermissionSet{
 				Request: request, User: standIn, Vhost: p.Vhost, Exchange: p.Exchange, Write: p.Write, Read: p.Read,
 			}
 		})
 	}
-	for _, p := range slices.DeleteFunc(s.Permissions(), func(p api.Permission) bool { return p.User != name }) {
+	for _, p := range s.Permissions(name, "") {
 		propose(func(request uint64) entry.Command {
 			return &entry.PermissionSet{
 				Request: request, User: standIn, Vhost: p.Vhost, Configure: p.Configure, Write: p.Write, Read: p.Read,

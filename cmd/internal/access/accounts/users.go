@@ -55,34 +55,48 @@ func (s *Service) Users() []api.User {
 	rows := []api.User{}
 	s.o.View(func(m *core.View) {
 		for _, u := range m.Users() {
-			row := api.User{Name: u.Name, PasswordHash: u.Hash, HashingAlgorithm: u.Algorithm, Tags: u.Tags, Limits: map[string]int{}}
-			for name, value := range map[string]int{api.LimitConnections: u.MaxConnections, api.LimitChannels: u.MaxChannels} {
-				if value >= 0 {
-					row.Limits[name] = value
-				}
-			}
-			rows = append(rows, row)
+			rows = append(rows, userRow(u))
 		}
 	})
 	return slices.DeleteFunc(rows, func(u api.User) bool { return IsStandIn(u.Name) })
 }
 
-// Permissions lists the permissions of all users.
-func (s *Service) Permissions() []api.Permission {
+// User returns one row of Users, and whether it exists.
+func (s *Service) User(name string) (row api.User, exists bool) {
+	s.o.View(func(m *core.View) {
+		if u, ok := m.User(name); ok && !IsStandIn(name) {
+			row, exists = userRow(u), true
+		}
+	})
+	return row, exists
+}
+
+func userRow(u core.UserInfo) api.User {
+	row := api.User{Name: u.Name, PasswordHash: u.Hash, HashingAlgorithm: u.Algorithm, Tags: u.Tags, Limits: map[string]int{}}
+	for name, value := range map[string]int{api.LimitConnections: u.MaxConnections, api.LimitChannels: u.MaxChannels} {
+		if value >= 0 {
+			row.Limits[name] = value
+		}
+	}
+	return row
+}
+
+// Permissions lists the permissions of a user in a vhost. "" matches any.
+func (s *Service) Permissions(user, vhost string) []api.Permission {
 	rows := []api.Permission{}
 	s.o.View(func(m *core.View) {
-		for _, p := range m.Permissions() {
+		for _, p := range m.PermissionsOf(user, vhost) {
 			rows = append(rows, api.Permission(p))
 		}
 	})
 	return slices.DeleteFunc(rows, func(p api.Permission) bool { return IsStandIn(p.User) })
 }
 
-// TopicPermissions lists topic permissions.
-func (s *Service) TopicPermissions() []api.TopicPermission {
+// TopicPermissions is Permissions for topic permissions.
+func (s *Service) TopicPermissions(user, vhost string) []api.TopicPermission {
 	rows := []api.TopicPermission{}
 	s.o.View(func(m *core.View) {
-		for _, p := range m.TopicPermissions() {
+		for _, p := range m.TopicPermissionsOf(user, vhost) {
 			rows = append(rows, api.TopicPermission(p))
 		}
 	})
@@ -91,40 +105,70 @@ func (s *Service) TopicPermissions() []api.TopicPermission {
 
 // PutUser makes a user or changes one.
 func (s *Service) PutUser(ctx context.Context, by, name string, u api.NewUser) error {
-	cmd, err := userPut(name, u, cmp.Or(s.o.Hashing, auth.AlgorithmSlow))
-	if err != nil {
-		return err
+	u.Name = name
+	return s.PutUsers(ctx, by, []api.NewUser{u})
+}
+
+// PutUsers makes or changes users, in batches. Each has its name.
+func (s *Service) PutUsers(ctx context.Context, by string, users []api.NewUser) error {
+	for batch := range slices.Chunk(users, batchMax) {
+		if err := s.putBatch(ctx, by, batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Service) putBatch(ctx context.Context, by string, users []api.NewUser) (err error) {
+	commands := make([]entry.UserPut, len(users))
+	for i, u := range users {
+		if commands[i], err = userPut(u.Name, u, cmp.Or(s.o.Hashing, auth.AlgorithmSlow)); err != nil {
+			return err
+		}
 	}
 	s.changing.Lock() // two administrators could otherwise demote each other at once
 	defer s.changing.Unlock()
-	u.Name = name
-	if err := s.CheckLockout(ctx, u); err != nil {
+	if err := s.CheckLockout(ctx, users...); err != nil {
 		return err
 	}
-	_, exists := s.registry.User(name)
+	proposals, existed := make([]proposal, len(users)), make([]bool, len(users))
+	for i, u := range users {
+		_, existed[i] = s.registry.User(u.Name)
+		if proposals[i], err = s.userProposal(ctx, by, u, &commands[i], existed[i]); err != nil {
+			return err
+		}
+	}
+	if err := s.changeAll(ctx, proposals); err != nil {
+		return err
+	}
+	for i, u := range users {
+		s.o.Events.UserPut(by, &commands[i], !existed[i])
+		if err := s.forgetFormer(ctx, u.Name); err != nil {
+			return err
+		}
+		if err := s.deleteStandIn(ctx, u.Name); err != nil { // the bridges return to the user, and take their sessions along
+			return err
+		}
+	}
+	return nil
+}
+
+// userProposal begins a user's overlap if it has one, and returns the proposal of its command.
+func (s *Service) userProposal(ctx context.Context, by string, u api.NewUser, cmd *entry.UserPut, exists bool) (proposal, error) {
 	if cmd.KeepHash && !exists {
-		return errors.New("a new user needs a password or a password_hash")
+		return proposal{}, errors.New("a new user needs a password or a password_hash")
 	}
 	text := "tags: " + cmd.Tags
 	if u.OverlapSeconds != 0 {
-		if err := s.beginOverlap(ctx, u, &cmd); err != nil {
-			return err
+		if err := s.beginOverlap(ctx, u, cmd); err != nil {
+			return proposal{}, err
 		}
 		text = fmt.Sprintf("the former password works for %v seconds", u.OverlapSeconds)
 	}
-	err = s.change(ctx, audit.Event{Event: "user_put", User: name, By: by, Text: text},
-		func(request uint64) entry.Command {
-			cmd.Request = request
-			return &cmd
-		})
-	if err != nil {
-		return err
-	}
-	s.o.Events.UserPut(by, &cmd, !exists)
-	if err := s.forgetFormer(ctx, name); err != nil {
-		return err
-	}
-	return s.deleteStandIn(ctx, name) // the bridges return to the user, and take their sessions along
+	return proposal{audit.Event{Event: "user_put", User: u.Name, By: by, Text: text}, func(request uint64) entry.Command {
+		cmd.Request = request
+		return cmd
+	}}, nil
 }
 
 // CheckLockout returns an api.Conflict if the changes would take the last administrator's tag or password. A deletion is a
@@ -132,7 +176,11 @@ func (s *Service) PutUser(ctx context.Context, by, name string, u api.NewUser) e
 func (s *Service) CheckLockout(ctx context.Context, changes ...api.NewUser) error {
 	s.Refresh()
 	caller, local := strings.CutPrefix(audit.PrincipalOf(ctx), auth.Principal("", ""))
-	if !local {
+	administers := func(change api.NewUser) bool {
+		u, _ := s.registry.User(change.Name)
+		return slices.Contains(u.Tags, api.TagAdministrator)
+	}
+	if !local || !slices.ContainsFunc(changes, administers) {
 		return nil
 	}
 	mayLogIn, administrators := map[string]bool{}, []string{}
@@ -163,7 +211,8 @@ func (s *Service) CheckLockout(ctx context.Context, changes ...api.NewUser) erro
 
 // HasUser reports whether a local user exists.
 func (s *Service) HasUser(user string) bool {
-	return slices.ContainsFunc(s.Users(), func(u api.User) bool { return u.Name == user })
+	_, exists := s.User(user)
+	return exists
 }
 
 // CheckUser returns an error that lists every invalid field of a user.
@@ -269,23 +318,20 @@ func (s *Service) SetUserLimit(ctx context.Context, by, user, limit string, valu
 		})
 }
 
-// SetPermission sets a user's permissions in a vhost.
-func (s *Service) SetPermission(ctx context.Context, by string, p api.Permission) error {
-	if err := checkPatterns(p.Configure, p.Write, p.Read); err != nil {
-		return err
+// SetPermission sets the permissions of users in vhosts.
+func (s *Service) SetPermission(ctx context.Context, by string, permissions ...api.Permission) error {
+	var proposals []proposal
+	for _, p := range permissions {
+		if err := checkPatterns(p.Configure, p.Write, p.Read); err != nil {
+			return err
+		}
+		text := fmt.Sprintf("configure %q, write %q, read %q", p.Configure, p.Write, p.Read)
+		what := audit.Event{Event: "permission_set", User: p.User, Vhost: p.Vhost, By: by, Text: text}
+		proposals = append(proposals, proposal{what, func(request uint64) entry.Command {
+			return &entry.PermissionSet{Request: request, User: p.User, Vhost: p.Vhost, Configure: p.Configure, Write: p.Write, Read: p.Read}
+		}})
 	}
-	return s.change(ctx, audit.Event{Event: "permission_set", User: p.User, Vhost: p.Vhost, By: by,
-		Text: fmt.Sprintf("configure %q, write %q, read %q", p.Configure, p.Write, p.Read)},
-		func(request uint64) entry.Command {
-			return &entry.PermissionSet{
-				Request:   request,
-				User:      p.User,
-				Vhost:     p.Vhost,
-				Configure: p.Configure,
-				Write:     p.Write,
-				Read:      p.Read,
-			}
-		})
+	return s.changeAll(ctx, proposals)
 }
 
 // Regrant sets the permissions from a backup in a vhost. It skips the users who were deleted since, even if others have their names.
@@ -332,23 +378,20 @@ func (s *Service) ClearPermission(ctx context.Context, by, user, vhost string) e
 		})
 }
 
-// SetTopicPermission narrows what routing keys a user may use with an exchange.
-func (s *Service) SetTopicPermission(ctx context.Context, by string, p api.TopicPermission) error {
-	if err := errors.Join(CheckTopicExchange(p.Exchange), checkPatterns(p.Write, p.Read)); err != nil {
-		return err
+// SetTopicPermission narrows what routing keys users may use with exchanges.
+func (s *Service) SetTopicPermission(ctx context.Context, by string, permissions ...api.TopicPermission) error {
+	var proposals []proposal
+	for _, p := range permissions {
+		if err := errors.Join(CheckTopicExchange(p.Exchange), checkPatterns(p.Write, p.Read)); err != nil {
+			return err
+		}
+		text := fmt.Sprintf("exchange %q, write %q, read %q", p.Exchange, p.Write, p.Read)
+		what := audit.Event{Event: "topic_permission_set", User: p.User, Vhost: p.Vhost, By: by, Text: text}
+		proposals = append(proposals, proposal{what, func(request uint64) entry.Command {
+			return &entry.TopicPermissionSet{Request: request, User: p.User, Vhost: p.Vhost, Exchange: p.Exchange, Write: p.Write, Read: p.Read}
+		}})
 	}
-	return s.change(ctx, audit.Event{Event: "topic_permission_set", User: p.User, Vhost: p.Vhost, By: by,
-		Text: fmt.Sprintf("exchange %q, write %q, read %q", p.Exchange, p.Write, p.Read)},
-		func(request uint64) entry.Command {
-			return &entry.TopicPermissionSet{
-				Request:  request,
-				User:     p.User,
-				Vhost:    p.Vhost,
-				Exchange: p.Exchange,
-				Write:    p.Write,
-				Read:     p.Read,
-			}
-		})
+	return s.changeAll(ctx, proposals)
 }
 
 // ClearTopicPermission undoes SetTopicPermission.

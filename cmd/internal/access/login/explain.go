@@ -26,9 +26,9 @@ func (s *Service) Explain(ctx context.Context, by string, peer net.Addr, x api.E
 	if !e.Accepted || e.Owner != "" {
 		return e
 	}
-	for _, p := range s.o.Accounts.Permissions() {
+	for _, p := range s.o.Accounts.Permissions(e.User, "") {
 		for op, pattern := range []string{auth.Configure: p.Configure, auth.Write: p.Write, auth.Read: p.Read} {
-			if p.User == e.User && pattern != "" {
+			if pattern != "" {
 				e.Rights = append(e.Rights, api.Right{Vhost: p.Vhost, Permission: auth.Operation(op).String(), Name: pattern})
 			}
 		}

@@ -23,7 +23,7 @@ type Accounts interface {
 	Refresh()
 	Registry() *auth.Registry
 	Users() []api.User
-	Permissions() []api.Permission
+	Permissions(user, vhost string) []api.Permission
 	// LocalOwner returns the local user that the stored owner of a bridge stands for.
 	LocalOwner(owner string) (auth.User, bool)
 }

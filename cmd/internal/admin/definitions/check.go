@@ -25,9 +25,11 @@ import (
 // State is the cluster's current content, and the checks for entries that the dry run on a state
 // machine does not cover.
 type State struct {
-	Users []string
-	// Vhost returns the content of a vhost, or false if it does not exist.
+	HasUser func(name string) bool
+	// Vhost returns the settings of a vhost, or false if it does not exist.
 	Vhost func(name string) (Vhost, bool)
+	// Objects returns at least the selected exchanges and queues of a vhost.
+	Objects func(vhost string, of core.Selection) ([]core.ExchangeInfo, []core.QueueInfo)
 	// CheckUser, CheckVhost and CheckExchange apply the API's rules. CheckExchange is for the
 	// exchanges of topic permissions.
 	CheckUser     func(name string, u api.NewUser) error
@@ -37,10 +39,8 @@ type State struct {
 	CheckGlobal func(api.GlobalParameter) error
 }
 
-// Vhost is the current content of one vhost.
+// Vhost has the current settings of one vhost.
 type Vhost struct {
-	Exchanges []core.ExchangeInfo
-	Queues    []core.QueueInfo
 	Limits    entry.VhostLimit
 	QueueType string // the default queue type
 	Fragments int    // 0 for an ordinary vhost
@@ -114,9 +114,6 @@ func Check(d *File, have State, skip bool) (Plan, error) {
 	}
 	if skip {
 		c.partly = nil
-	}
-	for _, name := range have.Users {
-		c.users[name] = true
 	}
 	each(c, d, "users", d.Users, c.user)
 	each(c, d, "vhosts", d.Vhosts, c.vhost)
@@ -269,7 +266,7 @@ func (c *check) within(section, name, vhost string) *Within {
 // granted validates the user, vhost and patterns of a permission or a topic permission.
 func (c *check) granted(section, user, vhost string, patterns ...string) (sound bool) {
 	before := len(c.faults)
-	if !c.users[user] && !c.partly["users"] {
+	if !c.users[user] && !c.have.HasUser(user) && !c.partly["users"] {
 		c.fault("%s: user '%s' not found", section, user)
 	}
 	w := c.within(section, user, vhost)

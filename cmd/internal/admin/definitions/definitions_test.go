@@ -28,16 +28,13 @@ func planOf(t *testing.T, text, vhost string, skip bool) (Plan, Faults) {
 		return Plan{}, faults
 	}
 	p, err := Check(d, State{
-		Users: []string{"guest"},
+		HasUser: func(name string) bool { return name == "guest" },
 		Vhost: func(name string) (Vhost, bool) {
-			return Vhost{
-				Exchanges: []core.ExchangeInfo{
-					{Name: "x", Type: "topic", Durable: true},
-					{Name: "amq.fanout", Type: "fanout", Durable: true},
-				},
-				Queues: []core.QueueInfo{{Name: "q", Durable: true}},
-				Limits: entry.VhostLimit{Vhost: "/", MaxQueues: 3, Connections: -1},
-			}, name == "/"
+			return Vhost{Limits: entry.VhostLimit{Vhost: "/", MaxQueues: 3, Connections: -1}}, name == "/"
+		},
+		Objects: func(string, core.Selection) ([]core.ExchangeInfo, []core.QueueInfo) {
+			return []core.ExchangeInfo{{Name: "x", Type: "topic", Durable: true}, {Name: "amq.fanout", Type: "fanout", Durable: true}},
+				[]core.QueueInfo{{Name: "q", Durable: true}}
 		},
 		CheckUser:     func(string, api.NewUser) error { return nil },
 		CheckVhost:    func(string, api.NewVhost) error { return nil },

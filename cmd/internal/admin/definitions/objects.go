@@ -162,14 +162,19 @@ func KeepType(arguments []byte, kind, vhostDefault string) []byte {
 // machine, and applies the file's commands. It removes objects that already exist from the plan,
 // and reports those that differ from the file.
 func (c *check) rehearse(w *Within) {
-	have, _ := c.have.Vhost(w.Vhost)
 	if len(w.Objects) == 0 {
 		return
 	}
-	there := have.names()
+	have, _ := c.have.Vhost(w.Vhost)
+	there := map[string]bool{} // bindings are not included, because repeating one has no effect
 	r := newRehearsal(w.Vhost)
-	for _, cmd := range present(have) {
-		r.do(cmd)
+	for _, of := range needed(w.Objects, &have.Limits) {
+		for _, cmd := range present(c.have.Objects(w.Vhost, of)) {
+			if !there[called(cmd)] {
+				there[called(cmd)] = true
+				r.do(cmd)
+			}
+		}
 	}
 	if have.Limits.Vhost != "" {
 		r.apply(0, &have.Limits)
@@ -231,22 +236,34 @@ func called(cmd entry.Addressed) string {
 	return fmt.Sprintf("%T", cmd)
 }
 
-// names returns the vhost's existing exchanges and queues, which an import never changes. Bindings
-// are not included, because repeating one has no effect.
-func (v Vhost) names() map[string]bool {
-	has := map[string]bool{}
-	for _, x := range v.Exchanges {
-		has[called(&entry.ExchangeDeclare{Name: x.Name})] = true
+// lookupsMax is the number of an import's objects beyond which one listing is cheaper than their lookups.
+const lookupsMax = 100
+
+// needed selects the existing objects on which the outcome of some commands depends.
+func needed(commands []entry.Addressed, limits *entry.VhostLimit) (list []core.Selection) {
+	if len(commands) > lookupsMax || limits.MaxQueues > 0 { // every queue counts against the limit
+		return []core.Selection{{}}
 	}
-	for _, q := range v.Queues {
-		has[called(&entry.QueueDeclare{Name: q.Name})] = true
+	queue := func(name string) core.Selection { return core.Selection{Kind: core.OfQueue, Name: name} }
+	exchange := func(name string) core.Selection { return core.Selection{Kind: core.OfExchange, Name: name} }
+	for _, cmd := range commands {
+		switch x := cmd.(type) {
+		case *entry.ExchangeDeclare:
+			list = append(list, exchange(x.Name))
+		case *entry.QueueDeclare:
+			list = append(list, queue(x.Name))
+		case *entry.QueueBind:
+			list = append(list, exchange(x.Source), queue(x.Destination))
+		case *entry.ExchangeBind:
+			list = append(list, exchange(x.Source), exchange(x.Destination))
+		}
 	}
-	return has
+	return list
 }
 
-// present returns the commands that recreate a vhost's existing objects.
-func present(have Vhost) (cmds []entry.Addressed) {
-	for _, x := range have.Exchanges {
+// present returns the commands that recreate existing objects.
+func present(exchanges []core.ExchangeInfo, queues []core.QueueInfo) (cmds []entry.Addressed) {
+	for _, x := range exchanges {
 		cmds = append(cmds, &entry.ExchangeDeclare{
 			Ref:        at(),
 			Name:       x.Name,
@@ -257,7 +274,7 @@ func present(have Vhost) (cmds []entry.Addressed) {
 			Arguments:  x.Arguments,
 		})
 	}
-	for _, q := range have.Queues {
+	for _, q := range queues {
 		arguments, _ := core.SplitArgumentsAt(feature.Floor, q.Arguments)
 		cmds = append(cmds, &entry.QueueDeclare{
 			Ref: at(), Name: q.Name, Durable: q.Durable, AutoDelete: q.AutoDelete, Generated: generated(q.Name), Arguments: arguments,

@@ -15,8 +15,8 @@ import (
 )
 
 // ownConnections lists this node's clients.
-func (c *Cluster) ownConnections() []api.Connection {
-	infos := c.clients.Connections()
+func (c *Cluster) ownConnections(q connectionsRequest) []api.Connection {
+	infos := c.clients.ConnectionsNamed(q.Name)
 	rows := make([]api.Connection, len(infos))
 	for i, x := range infos {
 		peerHost, peerPort := HostPort(x.Peer)
@@ -58,10 +58,16 @@ func (c *Cluster) ownConnections() []api.Connection {
 
 // Connections lists the clients of all nodes that answer, by name.
 func (c *Cluster) Connections(ctx context.Context) []api.Connection {
+	return c.ConnectionsNamed(ctx, "")
+}
+
+// ConnectionsNamed lists the clients with a name, or all if it is "". Nodes behind different proxies may use the same name.
+func (c *Cluster) ConnectionsNamed(ctx context.Context, name string) []api.Connection {
 	rows := []api.Connection{}
-	for _, own := range groups.CallRunning(ctx, c.groups, connectionsMethod, peer.None{}) {
+	for _, own := range groups.CallRunning(ctx, c.groups, connectionsMethod, connectionsRequest{name}) {
 		rows = append(rows, own...)
 	}
+	rows = slices.DeleteFunc(rows, func(x api.Connection) bool { return name != "" && x.Name != name }) // 0.7.0 sends all
 	slices.SortFunc(rows, func(a, b api.Connection) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Node, b.Node)) })
 	return rows
 }

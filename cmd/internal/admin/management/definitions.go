@@ -87,7 +87,7 @@ func (c *Cluster) defineCluster(d *api.Definitions) {
 		}
 		d.Vhosts = append(d.Vhosts, row)
 	}
-	d.Permissions, d.TopicPermissions = c.accounts.Permissions(), c.accounts.TopicPermissions()
+	d.Permissions, d.TopicPermissions = c.accounts.Permissions("", ""), c.accounts.TopicPermissions("", "")
 	d.GlobalParameters = c.GlobalParameters() // omits the cluster's id, which an importing RabbitMQ would adopt
 	for i, p := range d.GlobalParameters {
 		d.GlobalParameters[i].Value = validJSON(p.Value)
@@ -145,8 +145,11 @@ func (c *Cluster) ImportDefinitions(
 	if err := cmp.Or(c.Err(), err); err != nil {
 		return nil, err
 	}
+	text := fmt.Sprintf("%d users, %d vhosts, %d entries skipped", len(plan.Users), len(plan.Vhosts), len(plan.LeftOut))
+	changes := &preview{Cluster: c}
+	changes.dropUnchangedOfCluster(&plan)
 	for i := range plan.Within {
-		(&preview{Cluster: c}).dropUnchanged(&plan.Within[i])
+		changes.dropUnchanged(&plan.Within[i])
 	}
 	if err := c.Err(); err != nil {
 		return nil, err
@@ -159,7 +162,6 @@ func (c *Cluster) ImportDefinitions(
 	if err := c.applyPlan(ctx, by, &plan); err != nil {
 		return nil, fmt.Errorf("the definitions are valid, but only part of them was applied: import them again: %w", err)
 	}
-	text := fmt.Sprintf("%d users, %d vhosts, %d entries skipped", len(plan.Users), len(plan.Vhosts), len(plan.LeftOut))
 	c.audit.Keep(audit.Event{Event: "definitions_imported", By: by, Vhost: vhost, Text: text})
 	return append(plan.LeftOut, plan.Ignored...), nil
 }
@@ -188,9 +190,8 @@ func (c *Cluster) definitionState() definitions.State {
 		}
 		return c.checkGlobal(p.Name, p.Value)
 	}
-	for _, u := range c.accounts.Users() {
-		state.Users = append(state.Users, u.Name)
-	}
+	state.HasUser = c.accounts.HasUser
+	state.Objects = c.definedObjects
 	return state
 }
 
@@ -204,15 +205,19 @@ func (c *Cluster) definedVhost(name string) (v definitions.Vhost, ok bool) {
 	if !ok {
 		return v, false
 	}
-	p := newPace()
 	home, _ := c.accounts.Vhost(name)
-	return definitions.Vhost{
-		Exchanges: c.exchanges(p, name),
-		Queues:    all(c, p, name, listQueues),
-		Limits:    *countsCommand(name, limits),
-		QueueType: home.QueueType,
-		Fragments: home.Fragments.Len(),
-	}, true
+	return definitions.Vhost{Limits: *countsCommand(name, limits), QueueType: home.QueueType, Fragments: home.Fragments.Len()}, true
+}
+
+// definedObjects implements definitions.State.Objects.
+func (c *Cluster) definedObjects(vhost string, of core.Selection) (exchanges []core.ExchangeInfo, queues []core.QueueInfo) {
+	if of.Kind != core.OfQueue {
+		exchanges = c.of(of).exchanges(newPace(), vhost)
+	}
+	if of.Kind != core.OfExchange {
+		queues = all(c.of(of), newPace(), vhost, listQueues)
+	}
+	return exchanges, queues
 }
 
 // applyPlan applies a validated import, and is idempotent. It sets a vhost's limits last, because
@@ -233,13 +238,17 @@ func (c *Cluster) applyToCluster(ctx context.Context, by string, p *definitions.
 	// The caller comes last, because it may give up its tag only once its successor exists.
 	last := map[string]int{by: 1}
 	slices.SortStableFunc(p.Users, func(a, b api.DefinedUser) int { return last[a.Name] - last[b.Name] })
+	var users []api.NewUser
 	for _, u := range p.Users {
 		if u.Password == nil && u.PasswordHash == nil && !c.accounts.HasUser(u.Name) {
 			u.PasswordHash = new(string) // a user who logs in with a certificate has no password
 		}
-		if err := c.accounts.PutUser(ctx, by, u.Name, u.NewUser); err != nil {
-			return fmt.Errorf("user '%s': %w", u.Name, err)
-		}
+		users = append(users, u.NewUser)
+	}
+	if err := c.accounts.PutUsers(ctx, by, users); err != nil {
+		return fmt.Errorf("users: %w", err)
+	}
+	for _, u := range p.Users {
 		for limit, value := range u.Limits {
 			if err := c.accounts.SetUserLimit(ctx, by, u.Name, limit, value); err != nil {
 				return fmt.Errorf("user '%s': %w", u.Name, err)
@@ -258,15 +267,11 @@ func (c *Cluster) applyToCluster(ctx context.Context, by string, p *definitions.
 			return fmt.Errorf("vhost '%s': %w", v.Name, err)
 		}
 	}
-	for _, x := range p.Permissions {
-		if err := c.accounts.SetPermission(ctx, by, x); err != nil {
-			return fmt.Errorf("permission of '%s' in '%s': %w", x.User, x.Vhost, err)
-		}
+	if err := c.accounts.SetPermission(ctx, by, p.Permissions...); err != nil {
+		return fmt.Errorf("permissions: %w", err)
 	}
-	for _, x := range p.TopicPermissions {
-		if err := c.accounts.SetTopicPermission(ctx, by, x); err != nil {
-			return fmt.Errorf("topic permission of '%s' in '%s': %w", x.User, x.Vhost, err)
-		}
+	if err := c.accounts.SetTopicPermission(ctx, by, p.TopicPermissions...); err != nil {
+		return fmt.Errorf("topic permissions: %w", err)
 	}
 	return c.setGlobals(ctx, by, p.Globals, false)
 }
@@ -342,6 +347,8 @@ func (c *Cluster) declareAll(ctx context.Context, by, vhost string, commands []e
 // DefinitionRules returns the checks of an import that do not depend on a cluster's state.
 func DefinitionRules() definitions.State {
 	return definitions.State{
+		HasUser:       func(string) bool { return false },
+		Objects:       func(string, core.Selection) ([]core.ExchangeInfo, []core.QueueInfo) { return nil, nil },
 		CheckExchange: accounts.CheckTopicExchange,
 		CheckUser:     accounts.CheckUser,
 		CheckVhost:    checkDefinedVhost,

@@ -182,8 +182,9 @@ func (c *Cluster) leaderName(group uint64) string {
 	return ""
 }
 
-// Exchanges lists exchanges.
-func (c *Cluster) Exchanges(vhost string) []api.Exchange {
+// Exchanges lists exchanges. Like the following listings, it may omit the rows outside a selection.
+func (c *Cluster) Exchanges(vhost string, of core.Selection) []api.Exchange {
+	c = c.of(of)
 	now := time.Now()
 	rated := func(p *pace, vhost string) []ratedExchange {
 		return summed(c, vhost, func(f *Cluster) []ratedExchange { return all(f, p, vhost, listExchangeRates) },
@@ -234,9 +235,12 @@ func orNull(name string) *string {
 }
 
 // Bindings lists bindings, those by which the default exchange reaches every queue included.
-func (c *Cluster) Bindings(vhost string) []api.Binding {
-	return gather(c, vhost, func(p *pace, vhost string) []core.BindingInfo {
-		var list []core.BindingInfo
+func (c *Cluster) Bindings(vhost string, of core.Selection) []api.Binding {
+	c = c.of(of)
+	return gather(c, vhost, func(p *pace, vhost string) (list []core.BindingInfo) {
+		if of.Kind == core.ToExchange || (of.Kind == core.OfExchange && of.Name != "") {
+			return c.bindings(p, vhost)
+		}
 		for _, q := range c.queueNames(p, vhost) {
 			list = append(list, core.BindingInfo{Vhost: vhost, Destination: q, ToQueue: true, Key: q})
 		}
@@ -257,8 +261,8 @@ func bindingRow(b core.BindingInfo) api.Binding {
 }
 
 // Consumers lists consumers.
-func (c *Cluster) Consumers(vhost string) []api.Consumer {
-	return gather(c, vhost, c.consumers, func(x core.ConsumerInfo) api.Consumer {
+func (c *Cluster) Consumers(vhost string, of core.Selection) []api.Consumer {
+	return gather(c, vhost, c.of(of).consumers, func(x core.ConsumerInfo) api.Consumer {
 		status := "up"
 		switch {
 		case x.Suspended:
@@ -285,7 +289,8 @@ func (c *Cluster) Consumers(vhost string) []api.Consumer {
 }
 
 // Channels lists the channels of clients, those of the admin API's own sessions left out.
-func (c *Cluster) Channels(vhost string) []api.Channel {
+func (c *Cluster) Channels(vhost string, of core.Selection) []api.Channel {
+	c = c.of(of)
 	clients := func(p *pace, vhost string) []core.ChannelInfo {
 		return slices.DeleteFunc(c.channels(p, vhost), func(h core.ChannelInfo) bool { return api.IsAdminSession(h.Session.Connection) })
 	}
@@ -311,6 +316,19 @@ func (c *Cluster) Channels(vhost string) []api.Channel {
 			ConnectionDetails:      connectionRef(s.Connection),
 		}
 	})
+}
+
+// CountChannels counts the rows of Channels in some vhosts, of the users who match.
+func (c *Cluster) CountChannels(vhosts []string, match func(user, owner string) bool) (count int) {
+	p := newPace()
+	for _, vhost := range vhosts {
+		for _, h := range c.channels(p, vhost) {
+			if s := &h.Session; !api.IsAdminSession(s.Connection) && match(s.User, s.Owner) {
+				count++
+			}
+		}
+	}
+	return count
 }
 
 // channelName returns a channel's name in listings.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/core"
 )
 
 func TestQueuesAreListedByNameInEachVhostHoweverManyAreReadAtOnce(t *testing.T) {
@@ -43,7 +44,7 @@ func TestQueuesAreListedByNameInEachVhostHoweverManyAreReadAtOnce(t *testing.T) 
 	for range n.Management().QueuesAt(refs, api.Ranges{}) { // the iterator must allow an early break
 		break
 	}
-	if bindings := n.Management().Bindings("other"); len(bindings) != 1 || bindings[0].Destination != "q" || bindings[0].Vhost != "other" {
+	if bindings := n.Management().Bindings("other", core.Selection{}); len(bindings) != 1 || bindings[0].Destination != "q" || bindings[0].Vhost != "other" {
 		t.Errorf("bindings of the other vhost: %+v", bindings)
 	}
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/timeline"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/trail"
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/damage"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/longlock"
@@ -135,8 +136,6 @@ type Cluster struct {
 	Health    *Health
 	Placement *Placement
 
-	o        Options
-	cfg      config.Config
 	log      *slog.Logger
 	audit    auditor
 	accounts *accounts.Service
@@ -145,14 +144,17 @@ type Cluster struct {
 	clients  *amqp.Server
 	started  time.Time
 
-	request     *requestReads // nil except in the copies that For makes
-	fragment    uint64        // the group of the selected fragment, or 0; see Cluster.in
-	portionHook func()        // set by tests
+	request     *requestReads  // nil except in the copies that For makes
+	fragment    uint64         // the group of the selected fragment, or 0; see Cluster.in
+	selection   core.Selection // see Cluster.of
+	portionHook func()         // set by tests
 	*shared
 }
 
 // shared is the state that a Cluster and its per-request and per-fragment copies have in common.
 type shared struct {
+	o         Options
+	cfg       config.Config
 	meter     *rates.Meter
 	traffic   *rates.Meter // of this node's connections
 	tally     tally
@@ -165,9 +167,9 @@ type shared struct {
 // New returns a Cluster, and registers its handlers for the other nodes.
 func New(o Options) *Cluster {
 	c := &Cluster{
-		o: o, cfg: o.Config, log: o.Logger, audit: auditor{log: o.Audit}, accounts: o.Accounts, broker: o.Broker, clients: o.Clients,
+		log: o.Logger, audit: auditor{log: o.Audit}, accounts: o.Accounts, broker: o.Broker, clients: o.Clients,
 		groups: o.Groups, started: time.Now(),
-		shared: &shared{meter: rates.NewMeter(), traffic: rates.NewRateMeter()},
+		shared: &shared{o: o, cfg: o.Config, meter: rates.NewMeter(), traffic: rates.NewRateMeter()},
 	}
 	c.Contacts = &Contacts{groups: o.Groups, link: o.Link, log: o.Logger, of: map[uint64]*contact{}}
 	c.Health = &Health{o: o, contacts: c.Contacts, started: c.started}

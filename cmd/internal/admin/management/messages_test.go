@@ -8,6 +8,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
+	"github.com/understudy-mq/understudy/core"
 )
 
 const (
@@ -90,7 +91,7 @@ func TestEveryNodeListsAndClosesTheClientsOfAll(t *testing.T) {
 	closed := client.NotifyClose(make(chan *amqp.Error, 1))
 	for _, n := range nodes {
 		eventually(t, "the node's replica has applied the opening of the channel", func() bool {
-			return len(n.Management().Channels("/")) == 1
+			return len(n.Management().Channels("/", core.Selection{})) == 1
 		})
 		talk(t, n, []exchange{
 			{"GET", "/api/connections", "", 200, `"node":"understudy@1"`},

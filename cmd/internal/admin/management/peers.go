@@ -11,7 +11,7 @@ import (
 // These methods ask a node for facts that only that node has, or act on its own clients.
 var (
 	nodeMethod        = peer.Method[peer.None, api.Node]{Name: "node"}
-	connectionsMethod = peer.Method[peer.None, []api.Connection]{Name: "connections"}
+	connectionsMethod = peer.Method[connectionsRequest, []api.Connection]{Name: "connections"}
 	attemptsMethod    = peer.Method[peer.None, []api.LoginAttempts]{Name: "attempts"}
 	usersMethod       = peer.Method[peer.None, map[string]int]{Name: "users"}
 	problemsMethod    = peer.Method[peer.None, []api.Problem]{Name: "problems"}
@@ -32,7 +32,7 @@ var (
 // servePeers registers this node's handlers of the methods.
 func (c *Cluster) servePeers(r *peer.Router) {
 	nodeMethod.Serve(r, withoutRequest(c.ownRow))
-	connectionsMethod.Serve(r, withoutRequest(c.ownConnections))
+	connectionsMethod.Serve(r, c.ownConnections)
 	attemptsMethod.Serve(r, withoutRequest(c.o.Logins.Attempts))
 	usersMethod.Serve(r, withoutRequest(c.clients.Users))
 	problemsMethod.Serve(r, func(peer.None) []api.Problem { return nil }) // no supported peer asks
@@ -52,6 +52,10 @@ func (c *Cluster) servePeers(r *peer.Router) {
 
 func withoutRequest[T any](answer func() T) func(peer.None) T {
 	return func(peer.None) T { return answer() }
+}
+
+type connectionsRequest struct {
+	Name string `json:"name,omitempty"` // "" for all
 }
 
 type historyRequest struct {

@@ -46,12 +46,19 @@ func (p *pace) pauseIfDue() {
 	}
 }
 
+// of returns a copy of c whose listings may omit the rows outside a selection.
+func (c *Cluster) of(selection core.Selection) *Cluster {
+	narrowed := *c
+	narrowed.selection = selection
+	return &narrowed
+}
+
 // each reads a listing from a vhost's group, a limited number of rows at a time, and visits the
 // rows of each read.
 func each[A, T any](c *Cluster, p *pace, vhost string, list groups.Listing[A, T], args A, limit int, visit func([]T)) {
 	if home, ok := c.accounts.Vhost(vhost); ok {
 		c.read(vhost, c.groupOf(home.Group), func(ctx context.Context) error {
-			return list.Each(ctx, c.groups, c.groupOf(home.Group), args, limit, func(part []T) {
+			return list.Of(c.selection).Each(ctx, c.groups, c.groupOf(home.Group), args, limit, func(part []T) {
 				visit(part)
 				c.beforePortion(p)
 			})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/core"
 )
 
 // objects defines queues, each with an exchange and a binding.
@@ -42,12 +43,16 @@ func TestAListingIsReadInPortionsAndHasEachObjectOnce(t *testing.T) {
 		between()
 	})
 	listings := map[string]func() []string{
-		"queue":    func() []string { return names(c.QueueRefs(""), func(q api.QueueRef) string { return q.Name }) },
-		"exchange": func() []string { return names(c.Exchanges(""), func(x api.Exchange) string { return x.Name }) },
-		"binding": func() []string {
-			return names(c.Bindings(""), func(b api.Binding) string { return b.Source + " " + b.Destination })
+		"queue": func() []string { return names(c.QueueRefs(""), func(q api.QueueRef) string { return q.Name }) },
+		"exchange": func() []string {
+			return names(c.Exchanges("", core.Selection{}), func(x api.Exchange) string { return x.Name })
 		},
-		"consumer": func() []string { return names(c.Consumers(""), func(x api.Consumer) string { return x.ConsumerTag }) },
+		"binding": func() []string {
+			return names(c.Bindings("", core.Selection{}), func(b api.Binding) string { return b.Source + " " + b.Destination })
+		},
+		"consumer": func() []string {
+			return names(c.Consumers("", core.Selection{}), func(x api.Consumer) string { return x.ConsumerTag })
+		},
 		"defined queue": func() []string {
 			return names(c.Definitions("").Queues, func(q api.DefinedQueue) string { return q.Name })
 		},
@@ -73,7 +78,7 @@ func TestAListingIsReadInPortionsAndHasEachObjectOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "all consume", func() bool { return len(n.Management().Consumers("")) == many })
+	eventually(t, "all consume", func() bool { return len(n.Management().Consumers("", core.Selection{})) == many })
 
 	comes := 0 // the number of a queue that is deleted and declared again
 	for what, list := range listings {

@@ -1,6 +1,7 @@
 package management
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/vhosts"
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontable"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -26,7 +28,7 @@ func (c *Cluster) PreviewDefinitions(vhost string, skip bool, sources ...definit
 	if err != nil {
 		return p.out, err
 	}
-	p.ofCluster(&plan)
+	p.dropUnchangedOfCluster(&plan)
 	for i := range plan.Within {
 		p.within(&plan.Within[i])
 	}
@@ -39,8 +41,8 @@ type preview struct {
 	out api.ImportPreview
 }
 
-// note records an object in the preview as created, changed or unchanged.
-func (p *preview) note(kind, vhost, name string, there, same bool) {
+// note records an object in the preview as created, changed or unchanged, and reports whether it is unchanged.
+func (p *preview) note(kind, vhost, name string, there, same bool) bool {
 	x := api.Defined{Kind: kind, Vhost: vhost, Name: name}
 	switch {
 	case !there:
@@ -50,32 +52,47 @@ func (p *preview) note(kind, vhost, name string, there, same bool) {
 	default:
 		p.out.Left++
 	}
+	return there && same
 }
 
-func (p *preview) ofCluster(plan *definitions.Plan) {
-	users := byKey(p.accounts.Users(), func(u api.User) string { return u.Name })
-	for _, u := range plan.Users {
-		old, there := users[u.Name]
-		p.note("user", "", u.Name, there, sameUser(&old, &u))
+// deleteUnchanged removes the unchanged items, unless they follow a change with the same key, which they would undo.
+func deleteUnchanged[T any, K comparable](list []T, key func(T) K, unchanged func(T) bool) []T {
+	changed := map[K]bool{}
+	return slices.DeleteFunc(list, func(x T) bool {
+		if !unchanged(x) {
+			changed[key(x)] = true
+		}
+		return !changed[key(x)]
+	})
+}
+
+// dropUnchangedOfCluster is dropUnchanged for an import's users, vhosts and permissions.
+func (p *preview) dropUnchangedOfCluster(plan *definitions.Plan) {
+	plan.Users = deleteUnchanged(plan.Users, func(u api.DefinedUser) string { return u.Name }, func(u api.DefinedUser) bool {
+		old, there := p.accounts.User(u.Name)
+		unchanged := p.note("user", "", u.Name, there, sameUser(&old, &u))
 		if there && !sameLogin(&old, &u) {
 			p.out.Changed[len(p.out.Changed)-1].EndsLogins = true
 		}
-	}
-	vhosts := byKey(p.Vhosts(), func(v api.Vhost) string { return v.Name })
-	for _, v := range plan.Vhosts {
-		old, there := vhosts[v.Name]
-		p.note("vhost", "", v.Name, there, sameVhost(&old, v.New()))
-	}
-	permissions := byKey(p.accounts.Permissions(), func(x api.Permission) [2]string { return [2]string{x.User, x.Vhost} })
-	for _, x := range plan.Permissions {
-		old, there := permissions[[2]string{x.User, x.Vhost}]
-		p.note("permission", x.Vhost, x.User, there, old == x)
-	}
-	topics := byKey(p.accounts.TopicPermissions(), func(x api.TopicPermission) [3]string { return [3]string{x.User, x.Vhost, x.Exchange} })
-	for _, x := range plan.TopicPermissions {
-		old, there := topics[[3]string{x.User, x.Vhost, x.Exchange}]
-		p.note("topic permission", x.Vhost, x.User+" at "+x.Exchange, there, old == x)
-	}
+		return unchanged
+	})
+	plan.Vhosts = deleteUnchanged(plan.Vhosts, func(v api.DefinedVhost) string { return v.Name }, func(v api.DefinedVhost) bool {
+		old, there := p.accounts.Vhost(v.Name)
+		// A repeated import must finish the creation that an earlier one has left incomplete.
+		return p.note("vhost", "", v.Name, there, sameVhost(&old, v.New())) && old.Fragments == "" &&
+			askGroup(p.Cluster, old, vhostByID, old.ID).Value == vhosts.Held(old)
+	})
+	permissionKey := func(x api.Permission) [2]string { return [2]string{x.User, x.Vhost} }
+	plan.Permissions = deleteUnchanged(plan.Permissions, permissionKey, func(x api.Permission) bool {
+		old := p.accounts.Permissions(x.User, x.Vhost)
+		return p.note("permission", x.Vhost, x.User, len(old) > 0, slices.Contains(old, x))
+	})
+	topicKey := func(x api.TopicPermission) [3]string { return [3]string{x.User, x.Vhost, x.Exchange} }
+	plan.TopicPermissions = deleteUnchanged(plan.TopicPermissions, topicKey, func(x api.TopicPermission) bool {
+		old := p.accounts.TopicPermissions(x.User, x.Vhost)
+		there := slices.ContainsFunc(old, func(o api.TopicPermission) bool { return o.Exchange == x.Exchange })
+		return p.note("topic permission", x.Vhost, x.User+" at "+x.Exchange, there, slices.Contains(old, x))
+	})
 	globals := byKey(p.GlobalParameters(), func(x api.GlobalParameter) string { return x.Name })
 	for _, x := range plan.Globals {
 		old, there := globals[x.Name]
@@ -90,7 +107,8 @@ func sameUser(old *api.User, u *api.DefinedUser) bool {
 			return false
 		}
 	}
-	return sameLogin(old, u)
+	otherAlgorithm := u.PasswordHash != nil && u.HashingAlgorithm != "" && u.HashingAlgorithm != old.HashingAlgorithm
+	return sameLogin(old, u) && !otherAlgorithm
 }
 
 // sameLogin reports whether a user keeps its password and tags. A plaintext password always counts as a change.
@@ -103,9 +121,9 @@ func sameLogin(old *api.User, u *api.DefinedUser) bool {
 }
 
 // sameVhost reports whether an import leaves a vhost unchanged. Omitted fields keep their values.
-func sameVhost(old *api.Vhost, v api.NewVhost) bool {
+func sameVhost(old *core.RegisteredVhost, v api.NewVhost) bool {
 	return (v.Description == nil || *v.Description == old.Description) &&
-		(v.DefaultQueueType == nil || *v.DefaultQueueType == old.DefaultQueueType) &&
+		(v.DefaultQueueType == nil || cmp.Or(*v.DefaultQueueType, "classic") == cmp.Or(old.QueueType, "classic")) &&
 		(v.Tags == nil || slices.Equal(*v.Tags, api.Tags(old.Tags))) && (v.Protected == nil || *v.Protected == old.Protected) &&
 		!v.ChangesTracing(old.Tracing)
 }
@@ -142,17 +160,13 @@ func (p *preview) dropUnchanged(w *definitions.Within) {
 	policyKey := func(x *entry.PolicySet) [2]string { return [2]string{kinds[x.Operator], x.Name} }
 	w.Policies = slices.DeleteFunc(lastOfEach(w.Policies, policyKey), func(x *entry.PolicySet) bool {
 		old, there := policies[policyKey(x)]
-		unchanged := there && samePolicy(&old, x)
-		p.note(kinds[x.Operator], w.Vhost, x.Name, there, unchanged)
-		return unchanged
+		return p.note(kinds[x.Operator], w.Vhost, x.Name, there, samePolicy(&old, x))
 	})
 	bridgeKey := func(x api.Parameter) [2]string { return [2]string{x.Component, x.Name} }
 	bridges := byKey(gather(p.Cluster, w.Vhost, p.vhostParameters, bridgeParameter), bridgeKey)
 	w.Parameters = slices.DeleteFunc(lastOfEach(w.Parameters, bridgeKey), func(x api.Parameter) bool {
 		old, there := bridges[bridgeKey(x)]
-		unchanged := there && definitions.SameJSON(old.Value, x.Value)
-		p.note(x.Component, w.Vhost, x.Name, there, unchanged)
-		return unchanged
+		return p.note(x.Component, w.Vhost, x.Name, there, there && definitions.SameJSON(old.Value, x.Value))
 	})
 }
 

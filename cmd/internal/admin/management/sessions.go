@@ -15,7 +15,11 @@ import (
 )
 
 // Sessions lists named sessions.
-func (c *Cluster) Sessions(vhost string) []api.Session {
+func (c *Cluster) Sessions(vhost string) []api.Session { return c.SessionsWithID(vhost, "") }
+
+// SessionsWithID lists at least the named sessions with an id, or all if it is "".
+func (c *Cluster) SessionsWithID(vhost, id string) []api.Session {
+	c = c.of(core.Selection{Kind: core.OfNamed, Name: id})
 	named := func(p *pace, vhost string) []core.SessionInfo {
 		return slices.DeleteFunc(c.sessions(p, vhost), func(s core.SessionInfo) bool { return s.Key == "" })
 	}

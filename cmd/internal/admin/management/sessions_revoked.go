@@ -45,7 +45,7 @@ func (c *Cluster) revokeTask() task.Task {
 			seen = version
 			since = time.Now()
 		}
-		if c.revokeAll(ctx, time.Since(since) >= detachGrace) != nil {
+		if c.revokeAll(ctx, c.VhostNames(), time.Since(since) >= detachGrace) != nil {
 			return task.Again
 		}
 		done = version
@@ -55,15 +55,15 @@ func (c *Cluster) revokeTask() task.Task {
 }
 
 // RevokeSessions implements admin.Sessions.
-func (c *Cluster) RevokeSessions(ctx context.Context) {
+func (c *Cluster) RevokeSessions(ctx context.Context, vhosts []string) {
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
-	_ = c.revokeAll(ctx, false) // revokeTask repeats it
+	_ = c.revokeAll(ctx, vhosts, false) // revokeTask repeats it
 }
 
-func (c *Cluster) revokeAll(ctx context.Context, overdue bool) (err error) {
+func (c *Cluster) revokeAll(ctx context.Context, vhosts []string, overdue bool) (err error) {
 	c.groups.Synchronize(ctx, c.groups.Data())
-	for _, vhost := range c.VhostNames() {
+	for _, vhost := range vhosts {
 		home, _ := c.accounts.Vhost(vhost)
 		scoped := c.For(ctx)
 		for _, f := range scoped.fragments(vhost) {
@@ -78,7 +78,7 @@ func (c *Cluster) revokeIn(ctx context.Context, vhost string, group uint64, over
 	keeps := func(s core.SessionInfo) bool {
 		return s.Key == "" || s.User == "" || s.Owner != "" || s.Connection == entry.RevokedConnection || c.accounts.MayEnter(s.User, vhost)
 	}
-	list := slices.DeleteFunc(c.sessions(newPace(), vhost), keeps)
+	list := slices.DeleteFunc(c.of(core.Selection{Kind: core.OfNamed}).sessions(newPace(), vhost), keeps)
 	if len(list) == 0 {
 		return nil
 	}

@@ -19,6 +19,7 @@ var vhostTotals = groups.NewServedQuery[totalsRequest, []totals]("vhost-totals")
 
 type totalsRequest struct {
 	IDs   map[string]bool // the ids of the vhosts to include
+	Name  string          // if there is only one, its registered name
 	Spans api.Ranges
 	Each  bool // a row for each vhost, instead of their sum
 }
@@ -45,15 +46,20 @@ func (c *Cluster) readVhostTotals(r *groups.Replica, x totalsRequest) (rows []to
 	}
 	var list []counted
 	if !c.groups.TryView(r.ID, func(m *core.View) {
-		for _, v := range m.Vhosts() {
+		add := func(v core.VhostInfo) {
 			if !x.IDs[v.ID] {
-				continue
+				return
 			}
 			row := counted{VhostInfo: v, counters: countersOf(m, v.Name)}
 			if x.Each && v.Fragment == 0 {
 				row.limits = limitsIn(m, v.Name)
 			}
 			list = append(list, row)
+		}
+		if v, _ := m.Vhost(x.Name); x.IDs[v.ID] { // a restored vhost may still have another name here
+			add(v)
+		} else {
+			m.EachVhost(add)
 		}
 	}) {
 		return nil, errStalled
@@ -105,6 +111,9 @@ func countersOf(m *core.View, vhost string) (sum core.Counters) {
 func (c *Cluster) totalsOf(vhosts []string, x totalsRequest) []totals {
 	c = c.scoped(context.Background())
 	x.IDs = make(map[string]bool, len(vhosts))
+	if len(vhosts) == 1 {
+		x.Name = vhosts[0]
+	}
 	byGroup := map[uint64][]string{}
 	for _, name := range vhosts {
 		if v, ok := c.accounts.Vhost(name); ok {

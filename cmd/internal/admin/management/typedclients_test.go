@@ -14,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
+	"github.com/understudy-mq/understudy/core"
 )
 
 const (
@@ -89,7 +90,7 @@ func TestTypedClientsKnowEveryValueOfTheirClosedSets(t *testing.T) {
 
 func TestTheNumbersOfTheBrokersOwnConsumersFitHopsIntegers(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
-		consumers := startWithEveryKind(t).Management().Consumers("")
+		consumers := startWithEveryKind(t).Management().Consumers("", core.Selection{})
 		if len(consumers) == 0 {
 			t.Error("the bridges have no consumers")
 		}

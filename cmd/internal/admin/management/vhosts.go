@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -23,7 +22,7 @@ import (
 )
 
 // VhostNames returns the sorted names of all vhosts.
-func (c *Cluster) VhostNames() []string { return slices.Sorted(maps.Keys(c.accounts.Vhosts())) }
+func (c *Cluster) VhostNames() []string { return slices.Sorted(slices.Values(c.accounts.VhostNames())) }
 
 // HasVhost reports whether a vhost exists.
 func (c *Cluster) HasVhost(name string) bool {
@@ -32,8 +31,10 @@ func (c *Cluster) HasVhost(name string) bool {
 }
 
 // Vhosts lists the vhosts. One is stopped if any of its groups does not answer.
-func (c *Cluster) Vhosts() []api.Vhost {
-	names := c.VhostNames()
+func (c *Cluster) Vhosts() []api.Vhost { return c.VhostsNamed(c.VhostNames()...) }
+
+// VhostsNamed returns the rows of those vhosts that exist.
+func (c *Cluster) VhostsNamed(names ...string) []api.Vhost {
 	inside := map[string]totals{}
 	answers := map[string]int{}
 	for _, x := range c.totalsOf(names, totalsRequest{Each: true}) {
@@ -284,12 +285,9 @@ func (c *Cluster) groupsFor(ctx context.Context, vhost string) ([]uint64, error)
 
 // byVhosts returns groups in the order of their numbers of vhosts.
 func (c *Cluster) byVhosts(ids []uint64) []uint64 {
-	c.accounts.Refresh()
 	held := map[uint64]int{}
-	for _, v := range c.accounts.Vhosts() {
-		for _, group := range v.Groups() {
-			held[group]++
-		}
+	for _, group := range ids {
+		held[group] = c.accounts.VhostsIn(group)
 	}
 	return slices.SortedStableFunc(slices.Values(ids), func(a, b uint64) int { return held[a] - held[b] })
 }

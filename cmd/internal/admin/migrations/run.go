@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge/migration"
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -133,9 +134,9 @@ func (s *Service) catalog(vhost string) migration.Catalog {
 			}
 			rows = queues
 		case migration.Exchanges:
-			rows = c.Exchanges(vhost)
+			rows = c.Exchanges(vhost, core.Selection{})
 		case migration.Bindings:
-			rows = c.Bindings(vhost)
+			rows = c.Bindings(vhost, core.Selection{})
 		case migration.Clients:
 			rows = slices.DeleteFunc(c.Connections(ctx), func(x api.Connection) bool { return x.Vhost != vhost })
 		case migration.Parameters:

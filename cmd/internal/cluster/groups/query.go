@@ -141,6 +141,7 @@ func (q *Query[A, R]) AskEach(ctx context.Context, s *Set, ids []uint64, args A)
 type Listing[A, T any] struct {
 	query      *Query[portionRequest[A], portion[T]]
 	perReplica bool
+	of         core.Selection
 }
 
 type portionRequest[A any] struct {
@@ -184,16 +185,22 @@ func (l Listing[A, T]) PerReplica() Listing[A, T] {
 	return l
 }
 
+// Of narrows a listing. The caller still filters its rows; see core.Selection.
+func (l Listing[A, T]) Of(selection core.Selection) Listing[A, T] {
+	l.of = selection
+	return l
+}
+
 // Each calls visit with each portion of up to limit rows. Its error wraps ErrUnavailable.
 func (l Listing[A, T]) Each(ctx context.Context, s *Set, group uint64, args A, limit int, visit func([]T)) error {
 	var source uint64
-	for at := (core.Place{}); !at.Ended(); {
+	for at := (core.Place{Of: l.of}); !at.Ended(); {
 		part, node, err := l.query.askOne(ctx, s, group, portionRequest[A]{args, at, limit})
 		if err != nil {
 			return err
 		}
 		if l.perReplica && source != 0 && node != source {
-			at, source = core.Place{}, 0
+			at, source = core.Place{Of: l.of}, 0
 			continue
 		}
 		at, source = part.Next, node

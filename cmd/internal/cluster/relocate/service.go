@@ -93,7 +93,7 @@ func (x *movedVhosts) refresh(m *core.View) {
 		return
 	}
 	*x = movedVhosts{version: m.VhostsVersion()}
-	for _, v := range m.RegisteredVhosts() {
+	for _, v := range m.RelocatedVhosts() {
 		if v.Relocation.Record != "" {
 			x.all = append(x.all, decode(v))
 		}
