@@ -47,6 +47,7 @@ var rules = []rule{
 	{"only-replica", "a placement rule with one replica", cannotSee("how you restart your nodes")},
 	{"vhost-share", "a vhost that holds most", cannotSee("how far your backlogs grow")},
 	{"first-members", "scripts that create a cluster", cannotSee("your scripts")},
+	{"websocket-guest", "MQTT or STOMP over WebSocket", cannotSee("how your WebSocket clients log in")},
 	{"rare-backups", "rarer than daily", cannotSee("your backup schedule")},
 	{"file-encoding", "UTF-32", cannotSee("the nodes' files")},
 }
