@@ -140,11 +140,12 @@ func TestAListingWithoutMatchesIsPagedToo(t *testing.T) {
 	c, at := newComings(t, 1), entry.Ref{Session: 1, Epoch: 1, Channel: 1}
 	c.d.Batch(1, &entry.ChannelOpen{Ref: at})
 	for i := range 100 {
-		c.d.Batch(1, &entry.Attach{Vhost: "other"}, &entry.QueueDeclare{Ref: at, Name: fmt.Sprint("idle", i)})
+		c.d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.QueueDeclare{Ref: at, Name: fmt.Sprint("idle", i)})
 	}
-	for _, name := range []string{"sessions", "channels", "consumers"} {
+	missing := core.Selection{Kind: core.OfChannel, Name: "missing"}
+	for name, of := range map[string]core.Selection{"sessions": missing, "channels": missing, "consumers": {}} {
 		looks := 0
-		for at := (core.Place{}); !at.Ended(); looks++ {
+		for at := (core.Place{Of: of}); !at.Ended(); looks++ {
 			c.listings()[name](&at, 10)
 		}
 		if looks < 10 {

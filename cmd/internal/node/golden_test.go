@@ -33,7 +33,8 @@ func TestTheFilesOfADataDirectoryKeepTheirFormats(t *testing.T) {
 func TestRequestsBetweenNodesKeepTheirBytes(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		var now strings.Builder
-		optional := strings.NewReplacer(`"damaged":true,"stalled":true,`, "", `"principal":"text","peer":"text"`, `"principal":"text"`)
+		optional := strings.NewReplacer(`"damaged":true,"stalled":true,`, "", `"principal":"text","peer":"text"`, `"principal":"text"`,
+			`"connections","name":"text"`, `"connections"`)
 		for _, request := range serving(t, settings(t, 1)).groups.Peers().Examples(func(q any) { golden.Fields(q) }) {
 			// An older node ignores these optional fields, so the request is pinned both without and with them.
 			if older := optional.Replace(string(request)); len(older) < len(request) {
