@@ -16,12 +16,23 @@ import (
 
 var queueTitles = []string{"VHOST", "NAME", "READY", "UNACKED", "MESSAGES", "CONSUMERS", "DURABLE"}
 
-func queueRow(q api.Queue) []any {
+// listedQueue has the fields of queueColumns. A whole row takes ten times the memory.
+type listedQueue struct {
+	api.QueueRef
+	api.QueueTotals
+	Consumers int  `json:"consumers"`
+	Durable   bool `json:"durable"`
+	Paused    bool `json:"paused"`
+}
+
+const queueColumns = "vhost,name,messages_ready,messages_unacknowledged,messages,consumers,durable,paused"
+
+func queueRow(q listedQueue) []any {
 	return []any{q.Vhost, q.Name, q.MessagesReady, q.MessagesUnacknowledged, q.Messages, q.Consumers, q.Durable}
 }
 
 // printQueues prints the table of queues, and below it those that are paused.
-func (c *client) printQueues(rows []api.Queue) error {
+func (c *client) printQueues(rows []listedQueue) error {
 	err := tableOf(c.out, queueTitles, rows, queueRow)
 	for _, q := range rows {
 		if q.Paused {
@@ -50,7 +61,10 @@ func listQueues() *cobra.Command {
 		if only != "" {
 			query.Set("only", only)
 		}
-		var rows []api.Queue
+		if !c.json {
+			query.Set("columns", queueColumns)
+		}
+		var rows []listedQueue
 		if first == 0 {
 			if printed, err := c.get(path+"?"+query.Encode(), &rows); err != nil || printed {
 				return err

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"bytes"
 	"encoding/json"
 	"net/url"
 	"strings"
@@ -37,23 +36,28 @@ func (c columns) add(path string) {
 	}
 }
 
-// pick removes the other fields from a JSON value, and from each element of a list.
-func (c columns) pick(v any) any {
-	switch v := v.(type) {
-	case []any:
-		for _, element := range v {
-			c.pick(element)
+// pick removes the other fields from a valid JSON value, and from each element of a list.
+func (c columns) pick(value json.RawMessage) any {
+	var list []json.RawMessage
+	var object map[string]json.RawMessage
+	switch {
+	case c == nil:
+	case value[0] == '[' && json.Unmarshal(value, &list) == nil:
+		picked := make([]any, len(list))
+		for i, element := range list {
+			picked[i] = c.pick(element)
 		}
-	case map[string]any:
-		for name, member := range v {
-			if inner, selected := c[name]; !selected {
-				delete(v, name)
-			} else if inner != nil {
-				inner.pick(member)
+		return picked
+	case value[0] == '{' && json.Unmarshal(value, &object) == nil:
+		picked := make(map[string]any, len(c))
+		for name, member := range object {
+			if inner, selected := c[name]; selected {
+				picked[name] = inner.pick(member)
 			}
 		}
+		return picked
 	}
-	return v
+	return value
 }
 
 // chosen returns the selected columns of a row.
@@ -65,11 +69,5 @@ func chosen[T any](row T, selected columns) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	var object any
-	d := json.NewDecoder(bytes.NewReader(b))
-	d.UseNumber()
-	if err := d.Decode(&object); err != nil {
-		return nil, err
-	}
-	return selected.pick(object), nil
+	return selected.pick(b), nil
 }

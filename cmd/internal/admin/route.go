@@ -71,11 +71,13 @@ func segmentsOf(path string) ([]string, bool) {
 
 // match reports whether segments fit a route's path, and returns the values of its {name} segments.
 func match(path string, segments []string) (values map[string]string, ok bool) {
-	pattern := strings.Split(strings.TrimPrefix(path, "/"), "/")
-	if len(pattern) != len(segments) {
+	if strings.Count(path, "/") != len(segments) {
 		return nil, false
 	}
-	for i, p := range pattern {
+	rest := path[1:]
+	for i := range segments {
+		var p string
+		p, rest, _ = strings.Cut(rest, "/")
 		name, variable := strings.CutPrefix(p, "{")
 		if !variable && p != segments[i] {
 			return nil, false
