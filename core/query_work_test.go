@@ -32,9 +32,10 @@ var unboundedReads = map[string]string{
 
 	"BindingsFrom": "a session calls it only for a binding that its rules would refuse",
 
-	"Contents":  "the store calls it to move live bodies out of old segments",
-	"Listeners": "it visits only the consumers of the broker's reports",
-	"Streams":   "it tests one pointer for each queue, for checkpoints and snapshots",
+	"Contents":   "the store calls it to move live bodies out of old segments",
+	"Listeners":  "it visits only the consumers of the broker's reports",
+	"Streams":    "it tests one pointer for each queue, for checkpoints and snapshots",
+	"StreamEnds": "it tests one pointer for each queue, while a vhost moves",
 
 	"NamedContents": "a repair calls it only for bodies that no replica of a site can read",
 
@@ -59,7 +60,7 @@ var readArguments = []any{
 	core.RetainedSearch{Vhost: "/", Exchange: "amq.topic", Filter: filterOfKey(longTopic) + "+/missing"},
 	core.HoldingSearch{Vhost: "/", Queue: nth(0)}, core.HoldingSearch{Vhost: "/", Queue: nth(0), Numbers: []uint64{1 << 50}},
 	core.HoldingSearch{Vhost: "/", Delayed: true, Exchange: "missing"},
-	entry.CopyKey{ID: "v"}, []message.Part{{Loc: 1}},
+	entry.CopyKey{ID: "v"}, core.StreamNext{Queue: 1}, []message.Part{{Loc: 1}},
 	entry.Credit{Ref: ref, Count: 100, Drain: true}, []string{nth(0)}, []core.Demand(nil), coretest.Record("x", "k", nil, "x"),
 }
 

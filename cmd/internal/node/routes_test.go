@@ -299,15 +299,6 @@ func TestEveryRouteAnswersAlikeWithAndWithoutAReplica(t *testing.T) {
 			t.Errorf("a shovel whose replica has left counts as deleted: %v, then %v", before, after)
 		}
 		compareRoutes(t, second, first, "far")
-		nodetest.Talk(t, first, []nodetest.Exchange{
-			{
-				Method: "POST",
-				Path:   "/api/vhosts/far/move",
-				Body:   fmt.Sprintf(`{"to_group":%d}`, near),
-				Status: 409,
-				Says:   "'log' is a stream",
-			},
-		})
 
 		// The only replica of the vhost far is down. Its listings must not look empty, and the vhost near
 		// must still work.
