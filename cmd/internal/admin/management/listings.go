@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -74,17 +75,17 @@ func (c *Cluster) queueRows(spans api.Ranges) func(group uint64, q *detailedQueu
 		if q.Head.OK {
 			row.HeadMessageTimestamp = new(q.Head.Value)
 		}
-		members, online := replicas(group)
-		if row.Type == "quorum" {
+		if row.Type == "quorum" || q.Stream != nil {
 			row.Leader = row.Node
-			row.Members = members
-			row.Online = online
+			row.Members, row.Online = replicas(group)
+		}
+		if row.Type == "quorum" {
 			if row.DeliveryLimit = q.DeliveryLimit; q.DeliveryLimit < 0 {
 				row.DeliveryLimit = "unlimited"
 			}
 		}
 		if q.Stream != nil {
-			row.Leader, row.Members, row.Online, row.Stream = row.Node, members, online, streamOf(q.Stream)
+			row.Stream = streamOf(q.Stream)
 		}
 		return row
 	}
@@ -147,14 +148,14 @@ func (c *Cluster) queueRow(now time.Time, spans api.Ranges, group uint64, q *det
 // replicaNames returns a function for one listing, which returns the nodes that have a replica of a
 // group, and those of them that run.
 func (c *Cluster) replicaNames() func(group uint64) (members, online []string) {
-	nodes := c.Cluster().Members
+	nodes := sync.OnceValue(func() []api.Member { return c.Cluster().Members })
 	known := map[uint64][2][]string{}
 	return func(group uint64) (members, online []string) {
 		if x, ok := known[group]; ok {
 			return x[0], x[1]
 		}
 		status := c.groups.Status(group)
-		for _, m := range nodes {
+		for _, m := range nodes() {
 			if !hasReplica(&status, m.ID) {
 				continue
 			}
