@@ -309,7 +309,7 @@ cost: ## count the work per message, against the last release or BEFORE=binary; 
 	$(GO) test -tags interop ./interop/internal/cost -vet=off -count=1 -timeout 40m -v -run '/$(ONLY)' -before='$(abspath $(BEFORE))'
 
 .PHONY: bench
-bench: ## what the broker spends per message; ONLY=loads with commas between them, shapes, sidecar, recommended, limping, mqtt, fleet or huge; RUNS=n
+bench: ## what the broker spends per message; ONLY=loads with commas between them, shapes, breadth, sidecar, recommended, limping, mqtt, fleet or huge; RUNS=n
 	@$(MAKE) --no-print-directory clients FOR="bench $(if $(findstring mqtt,$(or $(ONLY),mqtt)),mosquitto)"
 ifeq ($(ONLY),shapes)
 	$(GO) test ./interop/bench -count=1 -timeout 60m -v -run Shapes -args -measure -rounds=$(or $(RUNS),5)
@@ -321,6 +321,8 @@ else ifeq ($(ONLY),limping)
 	$(GO) test ./interop/bench -count=1 -timeout 30m -v -parallel 4 -run Limping -args -measure -only=limping
 else ifeq ($(ONLY),fleet)
 	$(GO) test ./interop/bench -count=1 -timeout 30m -v -run 'ALargeFleet|DuringAFlood' -args -measure -only=fleet
+else ifeq ($(ONLY),breadth)
+	$(GO) test ./interop/bench -count=1 -timeout 90m -v -run Breadth -args -measure -only=breadth
 else ifeq ($(ONLY),huge)
 	$(GO) test -tags interop ./interop/faults/memory -count=1 -timeout 180m -v -skip WhateverItHasAdmitted
 else ifeq ($(ONLY),mqtt)
