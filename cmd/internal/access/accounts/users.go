@@ -133,7 +133,8 @@ func (s *Service) putBatch(ctx context.Context, by string, users []api.NewUser) 
 	}
 	proposals, existed := make([]proposal, len(users)), make([]bool, len(users))
 	for i, u := range users {
-		_, existed[i] = s.registry.User(u.Name)
+		_, exists := s.registry.User(u.Name)
+		existed[i] = exists || slices.ContainsFunc(users[:i], func(earlier api.NewUser) bool { return earlier.Name == u.Name })
 		if proposals[i], err = s.userProposal(ctx, by, u, &commands[i], existed[i]); err != nil {
 			return err
 		}

@@ -239,10 +239,12 @@ func (c *Cluster) applyToCluster(ctx context.Context, by string, p *definitions.
 	last := map[string]int{by: 1}
 	slices.SortStableFunc(p.Users, func(a, b api.DefinedUser) int { return last[a.Name] - last[b.Name] })
 	var users []api.NewUser
+	listed := map[string]bool{} // a user's second entry must not wipe the password of its first
 	for _, u := range p.Users {
-		if u.Password == nil && u.PasswordHash == nil && !c.accounts.HasUser(u.Name) {
+		if u.Password == nil && u.PasswordHash == nil && !listed[u.Name] && !c.accounts.HasUser(u.Name) {
 			u.PasswordHash = new(string) // a user who logs in with a certificate has no password
 		}
+		listed[u.Name] = true
 		users = append(users, u.NewUser)
 	}
 	if err := c.accounts.PutUsers(ctx, by, users); err != nil {

@@ -2,6 +2,7 @@ package management_test
 
 import (
 	"encoding/json"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -129,4 +130,25 @@ func TestABadFileOfDefinitionsChangesNothingAndEveryFaultIsListed(t *testing.T) 
 			t.Errorf("%s: %d %s, want 400", name, status, answer)
 		}
 	}
+}
+
+func TestAnImportSkipsOnlyWhatItLeavesUnchanged(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		n := start(t, settings(t, 1))
+		ready(t, n)
+		const (
+			user    = `{"name":"app","password":"secret"},{"name":"app","tags":"monitoring"}`
+			reads   = `{"user":"app","vhost":"/","configure":"","write":"","read":"first"}`
+			rereads = `{"user":"app","vhost":"/","configure":"","write":"","read":"second"}`
+			again   = `{"users":[{"name":"app","tags":"monitoring"}],"vhosts":[{"name":"/"}],"permissions":[` + reads + `]}`
+		)
+		adminCall(t, n, http.MethodPost, "/api/definitions", `{"users":[`+user+`],"permissions":[`+reads+`]}`, http.StatusNoContent)
+		version := n.Accounts().Registry().Version()
+		talk(t, n, []exchange{{http.MethodPost, "/api/definitions", again, http.StatusNoContent, ""}})
+		if n.Accounts().Registry().Version() != version {
+			t.Error("an unchanged entry was stored again")
+		}
+		talk(t, n, []exchange{{http.MethodPost, "/api/definitions", `{"permissions":[` + rereads + "," + reads + `]}`, http.StatusNoContent, ""}})
+		talkAs(t, n, "app:secret", []exchange{{http.MethodGet, "/api/whoami/permissions", "", http.StatusOK, `"read":"first"`}})
+	})
 }
