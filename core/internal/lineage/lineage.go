@@ -1,6 +1,7 @@
 package lineage
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"strconv"
@@ -71,17 +72,24 @@ func CompareOrigins(a, b string) (sameStream, sameHistory bool) {
 	return streamA == streamB, a == b || strings.HasPrefix(a, unknownHistory) || strings.HasPrefix(b, unknownHistory)
 }
 
-// format is the encoding between nodes.
-const format = "%q %d %d %q %d %q"
+// format is the encoding between nodes. The second part follows only if it is set, and 0.7.0 ignores it.
+const format, restFormat = "%q %d %d %q %d %q", " %d %q"
 
 // MarshalBinary implements encoding.BinaryMarshaler.
 func (l Lineage) MarshalBinary() ([]byte, error) {
-	return fmt.Appendf(nil, format, l.Name, l.Next, l.Present.Number, l.Present.Cluster, l.Previous.Number, l.Previous.Cluster), nil
+	b := fmt.Appendf(nil, format, l.Name, l.Next, l.Present.Number, l.Present.Cluster, l.Previous.Number, l.Previous.Cluster)
+	if l.NextPulled != 0 || l.Continued != "" {
+		b = fmt.Appendf(b, restFormat, l.NextPulled, l.Continued)
+	}
+	return b, nil
 }
 
 // UnmarshalBinary implements encoding.BinaryUnmarshaler.
 func (l *Lineage) UnmarshalBinary(b []byte) error {
-	_, err := fmt.Sscanf(string(b), format, &l.Name, &l.Next, &l.Present.Number,
-		&l.Present.Cluster, &l.Previous.Number, &l.Previous.Cluster)
+	text := bytes.NewReader(b)
+	_, err := fmt.Fscanf(text, format, &l.Name, &l.Next, &l.Present.Number, &l.Present.Cluster, &l.Previous.Number, &l.Previous.Cluster)
+	if err == nil && text.Len() > 0 {
+		_, err = fmt.Fscanf(text, restFormat, &l.NextPulled, &l.Continued)
+	}
 	return err
 }
