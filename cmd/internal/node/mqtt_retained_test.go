@@ -72,8 +72,11 @@ func TestRetainedMessagesAreManagedAtANodeWithoutAReplica(t *testing.T) {
 		wantRetained(t, n, "guest:guest", "", "$own brief fw/1/2 large "+long+" "+long+"/a "+long+"/b")
 		c.Want("nothing").Subscribe("fw/#", 0).Want("SUBACK 00", "fw/1/2 q0 retained x", "nothing")
 		nodetest.Talk(t, first, []nodetest.Exchange{
-			{Method: "GET", Path: "/metrics", Status: 200, Says: `understudy_retained_messages{vhost="/"} 7`},
+			{Method: "GET", Path: "/metrics/vhosts", Status: 200, Says: `understudy_retained_messages{vhost="/",fragment="0"} 7`},
 		})
+		if _, text := nodetest.Ask(t, first, "/metrics"); strings.Contains(text, `vhost="`) {
+			t.Error("/metrics needs no login, but names a vhost")
+		}
 	})
 }
 

@@ -93,7 +93,6 @@ func (c *Cluster) totals() telemetry.Totals {
 // leading counts the objects and messages in the groups that this node leads. It omits publishers
 // and consumers, which take a scan of the clients to count.
 func (c *Cluster) leading() (t telemetry.Totals) {
-	t.Retained = map[string]telemetry.Retained{}
 	for _, s := range c.groups.Statuses() {
 		if s.Leader != c.groups.Self() {
 			continue
@@ -109,9 +108,6 @@ func (c *Cluster) leading() (t telemetry.Totals) {
 				t.Consumers += uint64(v.Consumers)
 				t.SessionsAttached += uint64(v.Named - v.Detached)
 				t.SessionsDetached += uint64(v.Detached)
-				if v.Retained > 0 {
-					t.Retained[v.Name] = telemetry.Retained{Messages: v.Retained, Bytes: v.RetainedBytes}
-				}
 			}
 		})
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
@@ -47,8 +46,6 @@ type collector struct {
 	traffic  [entry.Protocols][]row
 	groups   []groupRow
 	process  []processRow
-
-	retained, retainedBytes *prometheus.Desc
 }
 
 type processRow struct {
@@ -70,10 +67,6 @@ func newCollector(id Identity, s Sources) *collector {
 		[]string{"rabbitmq_version", "product_name", "product_version"}, nil)
 	c.sizes = prometheus.NewDesc("rabbitmq_message_size_bytes", "Size of the bodies published.", []string{"protocol"}, nil)
 	c.ready = prometheus.NewDesc("understudy_ready", "1 if the node has a quorum and has caught up, also on a standby.", nil, nil)
-	c.retained = prometheus.NewDesc("understudy_retained_messages",
-		"Retained MQTT messages of each vhost that has any, in the groups that this node leads.", []string{"vhost"}, nil)
-	c.retainedBytes = prometheus.NewDesc("understudy_retained_bytes",
-		"Size of a vhost's retained MQTT messages, with their topics and properties.", []string{"vhost"}, nil)
 	c.rows = slices.Concat(totalRows(), messageRows(), sessionRows(), logRows(), alarmRows())
 	for p := range entry.Protocols {
 		c.traffic[p] = protocolRows(p)
@@ -94,8 +87,6 @@ func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- c.build
 	ch <- c.sizes
 	ch <- c.ready
-	ch <- c.retained
-	ch <- c.retainedBytes
 	for _, d := range c.logins {
 		ch <- d
 	}
@@ -131,10 +122,6 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	for _, r := range rows {
 		ch <- prometheus.MustNewConstMetric(r.desc, r.kind, r.value(&now))
-	}
-	for vhost, x := range now.totals.Retained {
-		ch <- prometheus.MustNewConstMetric(c.retained, prometheus.GaugeValue, float64(x.Messages), safetext.Escape(vhost))
-		ch <- prometheus.MustNewConstMetric(c.retainedBytes, prometheus.GaugeValue, float64(x.Bytes), safetext.Escape(vhost))
 	}
 	for _, g := range c.sources.Groups() {
 		for _, r := range c.groups {

@@ -19,7 +19,7 @@ var metricInText = regexp.MustCompile(`\bunderstudy_[a-z_]+[a-z]\b`)
 
 var emptySources = Sources{
 	Messages: func() (x Messages) { return }, Sessions: func() (x Sessions) { return },
-	Totals: func() Totals { return Totals{Retained: map[string]Retained{"/": {}}} },
+	Totals: func() (x Totals) { return },
 	Groups: func() []Group { return []Group{{}} }, Log: func() (x Log) { return }, Alarms: func() (x Alarms) { return },
 	ClusterID: func() string { return "" }, Ready: func() bool { return true },
 	ClusterName: func() string { return "" }, Logins: func() []api.LoginAttempts { return []api.LoginAttempts{{}} },

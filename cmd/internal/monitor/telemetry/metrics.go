@@ -44,13 +44,6 @@ type Totals struct {
 	Clients                           core.Clients // of this node
 	// The numbers of named sessions in the groups that the node leads.
 	SessionsAttached, SessionsDetached uint64
-	Retained                           map[string]Retained // by vhost; only vhosts that have any
-}
-
-// Retained counts the retained MQTT messages of a vhost.
-type Retained struct {
-	Messages int
-	Bytes    int64
 }
 
 // Sessions counts the events of named sessions in all groups since the node's start. Every node

@@ -48,6 +48,8 @@ var rules = []rule{
 	{"vhost-share", "a vhost that holds most", cannotSee("how far your backlogs grow")},
 	{"first-members", "scripts that create a cluster", cannotSee("your scripts")},
 	{"websocket-guest", "MQTT or STOMP over WebSocket", cannotSee("how your WebSocket clients log in")},
+	{"retained-metrics", "`understudy_retained_messages`", cannotSee("your dashboards and alerts")},
+	{"unseeded-standby", "adds a standby without an invitation", cannotSee("your procedures")},
 	{"rare-backups", "rarer than daily", cannotSee("your backup schedule")},
 	{"file-encoding", "UTF-32", cannotSee("the nodes' files")},
 }
