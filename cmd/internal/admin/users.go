@@ -237,7 +237,8 @@ func (h *Handler) permissions(w http.ResponseWriter, r *http.Request) {
 
 // ownPermissions lists the caller's permissions, so that the web UI offers only what is allowed.
 func (h *Handler) ownPermissions(w http.ResponseWriter, r *http.Request) {
-	rows := slices.DeleteFunc(h.o.Accounts.Permissions(caller(r).Name, ""), func(p api.Permission) bool { return !caller(r).Is(p.User, "") })
+	rows := h.o.Accounts.Permissions(caller(r).Name, "")
+	rows = slices.DeleteFunc(rows, func(p api.Permission) bool { return !caller(r).Is(p.User, "") })
 	if who := caller(r).External; who != nil {
 		rows = outline(who, h.on(r).State.VhostNames())
 	}

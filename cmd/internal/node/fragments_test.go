@@ -154,7 +154,8 @@ func TestAFragmentedVhostLooksLikeOneAtANodeWithoutReplicas(t *testing.T) {
 			t.Errorf("the fragments have\n%s\nand\n%s", a, b)
 		}
 		all := proxy.management
-		if q, c, h, s := len(queuesOf(proxy, "jobs")), len(all.Consumers("jobs", core.Selection{})), len(all.Channels("jobs", core.Selection{})),
+		consumers, channels := all.Consumers("jobs", core.Selection{}), all.Channels("jobs", core.Selection{})
+		if q, c, h, s := len(queuesOf(proxy, "jobs")), len(consumers), len(channels),
 			len(all.Sessions("jobs")); q != 3 || c != 2 || h != 2 || s != 2 {
 			t.Errorf("%d queues, %d consumers, %d channels, %d sessions", q, c, h, s)
 		}

@@ -329,7 +329,9 @@ func (s *Service) SetPermission(ctx context.Context, by string, permissions ...a
 		text := fmt.Sprintf("configure %q, write %q, read %q", p.Configure, p.Write, p.Read)
 		what := audit.Event{Event: "permission_set", User: p.User, Vhost: p.Vhost, By: by, Text: text}
 		proposals = append(proposals, proposal{what, func(request uint64) entry.Command {
-			return &entry.PermissionSet{Request: request, User: p.User, Vhost: p.Vhost, Configure: p.Configure, Write: p.Write, Read: p.Read}
+			return &entry.PermissionSet{
+				Request: request, User: p.User, Vhost: p.Vhost, Configure: p.Configure, Write: p.Write, Read: p.Read,
+			}
 		}})
 	}
 	return s.changeAll(ctx, proposals)
@@ -389,7 +391,9 @@ func (s *Service) SetTopicPermission(ctx context.Context, by string, permissions
 		text := fmt.Sprintf("exchange %q, write %q, read %q", p.Exchange, p.Write, p.Read)
 		what := audit.Event{Event: "topic_permission_set", User: p.User, Vhost: p.Vhost, By: by, Text: text}
 		proposals = append(proposals, proposal{what, func(request uint64) entry.Command {
-			return &entry.TopicPermissionSet{Request: request, User: p.User, Vhost: p.Vhost, Exchange: p.Exchange, Write: p.Write, Read: p.Read}
+			return &entry.TopicPermissionSet{
+				Request: request, User: p.User, Vhost: p.Vhost, Exchange: p.Exchange, Write: p.Write, Read: p.Read,
+			}
 		}})
 	}
 	return s.changeAll(ctx, proposals)

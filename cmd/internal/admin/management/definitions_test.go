@@ -148,7 +148,7 @@ func TestAnImportSkipsOnlyWhatItLeavesUnchanged(t *testing.T) {
 		if n.Accounts().Registry().Version() != version {
 			t.Error("an unchanged entry was stored again")
 		}
-		talk(t, n, []exchange{{http.MethodPost, "/api/definitions", `{"permissions":[` + rereads + "," + reads + `]}`, http.StatusNoContent, ""}})
+		adminCall(t, n, http.MethodPost, "/api/definitions", `{"permissions":[`+rereads+","+reads+`]}`, http.StatusNoContent)
 		talkAs(t, n, "app:secret", []exchange{{http.MethodGet, "/api/whoami/permissions", "", http.StatusOK, `"read":"first"`}})
 	})
 }

@@ -167,9 +167,9 @@ type cost struct {
 	failure      string
 }
 
-// measure returns the least cost of a few requests, because a periodic task may run during one.
+// measure returns the lowest cost of a few requests, because a periodic task may run during one.
 func (c *crowd) measure(route string) cost {
-	least, body := cost{work: math.Inf(1)}, ""
+	lowest, body := cost{work: math.Inf(1)}, ""
 	_, method, _ := strings.Cut(route, " ")
 	if method == "PUT" || method == "POST" {
 		for prefix, text := range bodies {
@@ -185,15 +185,15 @@ func (c *crowd) measure(route string) cost {
 		runtime.ReadMemStats(&before)
 		status, text := request(c.T, c.n, "guest:guest", method, path, body)
 		runtime.ReadMemStats(&after)
-		least.work, least.answer = min(least.work, float64(after.TotalAlloc-before.TotalAlloc)), float64(max(len(text), 1))
+		lowest.work, lowest.answer = min(lowest.work, float64(after.TotalAlloc-before.TotalAlloc)), float64(max(len(text), 1))
 		if status >= http.StatusBadRequest {
-			least.failure = fmt.Sprintf("%d %.100s", status, text)
+			lowest.failure = fmt.Sprintf("%d %.100s", status, text)
 		}
 		if method != "GET" {
 			c.reset()
 		}
 	}
-	return least
+	return lowest
 }
 
 // routesToMeasure returns the routes that read, or that name an object. The others change the node or the cluster.
@@ -227,7 +227,8 @@ func TestARequestCostsWhatItsAnswerCosts(t *testing.T) {
 				allowed = manyOthers / fewOthers
 			}
 			if b.work/a.work > growthMax*allowed {
-				t.Errorf("%s: the work grows from %.0f to %.0f bytes, and the answer from %.0f to %.0f", route, a.work, b.work, a.answer, b.answer)
+				t.Errorf("%s: the work grows from %.0f to %.0f bytes, and the answer from %.0f to %.0f",
+					route, a.work, b.work, a.answer, b.answer)
 			}
 			if b.failure != "" && !slices.ContainsFunc(elsewhere, isPrefix) {
 				t.Errorf("%s fails, so its work is unknown: %s", route, b.failure)

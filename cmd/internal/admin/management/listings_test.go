@@ -44,7 +44,8 @@ func TestQueuesAreListedByNameInEachVhostHoweverManyAreReadAtOnce(t *testing.T) 
 	for range n.Management().QueuesAt(refs, api.Ranges{}) { // the iterator must allow an early break
 		break
 	}
-	if bindings := n.Management().Bindings("other", core.Selection{}); len(bindings) != 1 || bindings[0].Destination != "q" || bindings[0].Vhost != "other" {
+	bindings := n.Management().Bindings("other", core.Selection{})
+	if len(bindings) != 1 || bindings[0].Destination != "q" || bindings[0].Vhost != "other" {
 		t.Errorf("bindings of the other vhost: %+v", bindings)
 	}
 }

@@ -13,7 +13,7 @@ var unboundedCompilers = map[string]string{
 	"core/pattern/pattern.go":                 "it implements the check",
 	"core/internal/policies/policy.go":        "older versions have stored large patterns; Accept checks the size by feature level",
 	"core/internal/policies/session.go":       "as policy.go",
-	"session/auth/registry.go":                "it reads stored permissions; CheckPattern checks new ones",
+	"session/auth/update.go":                  "it reads stored permissions; CheckPattern checks new ones",
 	"cmd/internal/access/identity/pattern.go": "checkRegexp limits the total size of a token's patterns",
 	"cmd/internal/tools/ctl/plugins.go":       "the pattern is an argument of the command that compiles it",
 }
