@@ -416,11 +416,15 @@ func (s *Session) encoded() {
 }
 
 func (s *Session) flushIfFull() {
-	switch {
-	case len(s.buf)-s.metered < flushBytes:
-	case s.exact == nil:
+	if len(s.buf)-s.metered >= flushBytes {
+		s.flushFull()
+	}
+}
+
+func (s *Session) flushFull() {
+	if s.exact == nil {
 		s.err = s.Flush()
-	default: // an exact session submits all input that has waited at once, which would pass its vhost's limit
+	} else { // an exact session submits all input that has waited at once, which would pass its vhost's limit
 		s.meterBuffer()
 	}
 }

@@ -163,10 +163,10 @@ func (r *receiver) refuseMessage(ch *channel, f *fault) {
 }
 
 // takes reports whether a frame belongs to the refused message.
-func (x *skipped) takes(f *wire.Frame) bool {
-	if !x.content {
-		return false
-	}
+// It is on every frame's way, and short enough to be inlined.
+func (x *skipped) takes(f *wire.Frame) bool { return x.content && x.continues(f) }
+
+func (x *skipped) continues(f *wire.Frame) bool {
 	switch frameMethod(f) {
 	case exact.NoteID:
 		return false
