@@ -2,6 +2,8 @@ package core_test
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/understudy-mq/understudy/core"
@@ -114,7 +116,7 @@ func TestAStreamRefusesAPositionBeyondItsLimit(t *testing.T) {
 	}
 }
 
-func TestAnAbandonedPositionOfASessionMakesRoom(t *testing.T) {
+func TestASessionsUnusedPositionStaysAtTheLimit(t *testing.T) {
 	x := newTenant(t, entry.Level)
 	own := entry.Ref{Session: 2, Epoch: 1, Channel: 1}
 	x.do(&entry.Attach{Vhost: "/", Key: "s", Expiry: 60}, &entry.ChannelOpen{Ref: own}, &entry.Qos{Ref: own, Prefetch: 1},
@@ -124,7 +126,10 @@ func TestAnAbandonedPositionOfASessionMakesRoom(t *testing.T) {
 	own.Session++
 	x.do(&entry.Attach{Vhost: "/", Key: "next", Expiry: 60}, &entry.ChannelOpen{Ref: own}, &entry.Qos{Ref: own, Prefetch: 1},
 		&entry.Consume{Ref: own, Queue: "s", Tag: "c"})
-	x.reached(func(l *core.Limits) *core.Overrun { return &l.Bookmarks }, 1, "stream")
+	kept := slices.ContainsFunc(x.m.Positions("/", "s"), func(p core.PositionInfo) bool { return p.Name == "session:s#1" })
+	if !kept || len(x.refusals) != 1 || !strings.Contains(x.refusals[0], "limit of 4096 positions") {
+		t.Errorf("the first session's position is kept: %t; the refusals are %q", kept, x.refusals)
+	}
 }
 
 func TestAForgottenStreamPositionIsCounted(t *testing.T) {

@@ -143,28 +143,9 @@ func (s *session) connectionID() uint64 {
 	return (s.ID<<32 ^ s.Epoch) << 1
 }
 
-// abandoned returns the position of a session that has been without a reader for the longest time, or nil.
-func (s *streamState) abandoned() (oldest *position) {
-	for _, p := range s.positions {
-		if p.Reader != (positions.Reader{}) && p.Active == 0 && (oldest == nil || p.Moved < oldest.Moved) && len(s.named[p.Name]) == 0 {
-			oldest = p
-		}
-	}
-	return oldest
-}
-
-// makeRoom precedes a session's new position. Clients with a new session id at each start would otherwise be locked out.
-func (s *streamState) makeRoom(cx *context) {
-	if len(s.positions) >= positions.Max {
-		cx.steps += len(s.positions) * stepsVisit
-		s.deletePosition(cx, s.abandoned())
-		s.queue.vhost.noteLimit(&cx.work.Limits.Bookmarks, "stream", s.queue.Name)
-	}
-}
-
-// refuseName refuses a position that the stream has no room for.
-func (s *streamState) refuseName(name string, slot positions.Slot) (Code, string) {
-	if name == "" || len(s.positions) < positions.Max || s.position(name) != nil || (slot != positions.Chosen && s.abandoned() != nil) {
+// refuseName refuses a position that the stream has no room for. If an unused one made room, its reader could skip messages.
+func (s *streamState) refuseName(name string) (Code, string) {
+	if name == "" || len(s.positions) < positions.Max || s.position(name) != nil {
 		return CodeOK, ""
 	}
 	return CodePreconditionFailed, fmt.Sprintf("%s has its limit of %d positions: delete unused ones with `understudy positions delete`",
@@ -186,7 +167,7 @@ func (s *streamState) refuseSet(x *entry.PositionSet) (Code, string) {
 	case x.Offset > s.Next:
 		return CodePreconditionFailed, fmt.Sprintf("offset %d is beyond the stream's end, which is %d", x.Offset, s.Next)
 	}
-	return s.refuseName(x.Name, positions.Chosen)
+	return s.refuseName(x.Name)
 }
 
 func (m *Machine) applyPositionSet(x *entry.PositionSet) {

@@ -41,7 +41,7 @@ func (q *queue) checkReader(cx *context, h *channel, x *entry.Consume) (Code, st
 		return CodePreconditionFailed, fmt.Sprintf("invalid arg '%s' for %s: %s", positions.ArgumentOffset, what, wrong)
 	}
 	choice, _ := q.stream.choosePosition(cx, h, x.Arguments, x.Tag)
-	return q.stream.refuseName(choice.Slot.Name(h.session.Key, x.Arguments, x.Tag), choice.Slot)
+	return q.stream.refuseName(choice.Slot.Name(h.session.Key, x.Arguments, x.Tag))
 }
 
 // place returns the start that a consumer's x-stream-offset selects, or an error text.

@@ -26,13 +26,10 @@ func (c *consumer) takePosition(cx *context) {
 	s := c.queue.stream
 	choice, reader := s.choosePosition(cx, c.channel, c.Arguments, c.Tag)
 	name := choice.Slot.Name(c.channel.session.Key, c.Arguments, c.Tag)
-	if code, _ := s.refuseName(name, choice.Slot); name == "" || code != CodeOK {
+	if code, _ := s.refuseName(name); name == "" || code != CodeOK {
 		return
 	}
 	p := s.position(name)
-	if p == nil {
-		s.makeRoom(cx)
-	}
 	if len(choice.Alike) == 0 {
 		p = s.setPosition(cx, name, positions.Earliest(c.Place, choice.Related))
 	} else if len(choice.Alike) > 1 {

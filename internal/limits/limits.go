@@ -56,9 +56,9 @@ var (
 		Remedy: "Find out why the client restarts so often, and make sure that its old processes have ended.",
 	}
 	Bookmarks = &Limit{
-		Name: "positions of a stream", Value: "4,096",
-		Effect: "The longest unused position of a session was forgotten. If that reader returns, it starts at its offset argument.",
-		Remedy: "Give the readers names that stay the same, and delete unused positions with understudy positions delete.",
+		Name: "positions of ended stream readers that a session keeps", Value: "256",
+		Effect: "The oldest position was forgotten. If that reader returns, it starts at its offset argument.",
+		Remedy: "Finalize the upgrade with understudy upgrade finish. The streams then keep the positions.",
 	}
 	Retained = &Limit{
 		Name: "retained messages of a vhost", Value: "1,000,000",

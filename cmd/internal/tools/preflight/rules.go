@@ -50,6 +50,7 @@ var rules = []rule{
 	{"websocket-guest", "MQTT or STOMP over WebSocket", cannotSee("how your WebSocket clients log in")},
 	{"retained-metrics", "`understudy_retained_messages`", cannotSee("your dashboards and alerts")},
 	{"unseeded-standby", "adds a standby without an invitation", cannotSee("your procedures")},
+	{"changing-session-ids", "stream readers with a new session id", cannotSee("how your readers choose their session ids")},
 	{"rare-backups", "rarer than daily", cannotSee("your backup schedule")},
 	{"file-encoding", "UTF-32", cannotSee("the nodes' files")},
 }
