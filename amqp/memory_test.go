@@ -59,7 +59,7 @@ func (m *memory) control(t testing.TB, cmd entry.Command) {
 }
 
 // SubmitLater implements session.Submitter.
-func (*memory) AwaitTurn(string, int) {}
+func (*memory) AwaitTurn(string, int) func(int) { return func(int) {} }
 
 func (m *memory) SubmitLater(commands []byte, n int) error { return m.Submit(commands, n) }
 

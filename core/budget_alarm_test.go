@@ -79,7 +79,7 @@ func (a *alarm) Submit(commands []byte, _ int) error {
 }
 
 // SubmitLater implements session.Submitter.
-func (*alarm) AwaitTurn(string, int) {}
+func (*alarm) AwaitTurn(string, int) func(int) { return func(int) {} }
 
 func (a *alarm) SubmitLater(commands []byte, n int) error { return a.Submit(commands, n) }
 

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/understudy-mq/understudy/internal/fair"
 	"github.com/understudy-mq/understudy/internal/invariant"
 )
 
@@ -57,7 +56,7 @@ type submitter struct {
 	mono func() time.Duration // the node's monotonic clock
 
 	mu   sync.Mutex // guards all fields below, except the atomic ones
-	room sync.Cond  // signalled when bytes falls, and when err is set
+	room sync.Cond  // signalled when bytes falls, when a turn ends, and when err is set
 	// err is the reason why Submit fails. register clears it, and close sets it.
 	//
 	// Invariant: while err is set, the submitter has no commands.
@@ -88,7 +87,7 @@ type submitter struct {
 	woken bool     // wake was called, and take has not run since
 	free  [][]byte // at most buffersKept buffers for future batches, to which nothing else refers
 
-	small, large line // by the size of the submit
+	small, large *line // by the size of the submit
 
 	leads   atomic.Bool  // this node leads; affects performance only
 	latency atomic.Int64 // nanoseconds from sealing to applying the latest batch
@@ -98,8 +97,8 @@ type submitter struct {
 func newSubmitter(wake func(), mono func() time.Duration) *submitter {
 	s := &submitter{wake: wake, mono: mono, err: ErrUnregistered}
 	s.room.L = &s.mu
-	s.small.front = fair.NewTurns(1)
-	s.large.front = fair.NewTurns(1)
+	s.small = s.newLine()
+	s.large = s.newLine()
 	return s
 }
 

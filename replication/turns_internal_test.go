@@ -3,6 +3,7 @@ package replication
 import (
 	"bytes"
 	"fmt"
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,7 +21,9 @@ func TestAFloodSaturatesTheGroupButDelaysAnotherTenantOnlyBriefly(t *testing.T) 
 				s.register(0)
 				defer s.close(ErrUnregistered)
 				submit := func(tenant string, commands []byte) error {
-					s.awaitTurn(tenant, len(commands))
+					end := s.awaitTurn(tenant, len(commands))
+					defer end(len(commands))
+					runtime.Gosched() // other connections may run between a turn and its submit
 					return s.submit(commands, 1, false)
 				}
 				flood := make([]byte, size)

@@ -44,7 +44,7 @@ func (f *fakeGroup) Submit(b []byte, n int) error {
 	return nil
 }
 
-func (*fakeGroup) AwaitTurn(string, int) {}
+func (*fakeGroup) AwaitTurn(string, int) func(int) { return func(int) {} }
 
 func (f *fakeGroup) SubmitLater(b []byte, n int) error {
 	f.later++
@@ -407,6 +407,6 @@ type discard struct{ Submitter }
 
 func (discard) Submit([]byte, int) error { return nil }
 
-func (discard) AwaitTurn(string, int) {}
+func (discard) AwaitTurn(string, int) func(int) { return func(int) {} }
 
 func (discard) SubmitLater([]byte, int) error { return nil }

@@ -15,7 +15,8 @@ import (
 // Submitter accepts encoded commands for one Raft group, in order.
 type Submitter interface {
 	// AwaitTurn returns when the group has room for so many bytes from a vhost. Vhosts that wait take turns.
-	AwaitTurn(vhost string, bytes int)
+	// The caller submits, and then calls end with the same size.
+	AwaitTurn(vhost string, bytes int) (end func(bytes int))
 	// Submit copies n commands. It blocks while too many are in flight, and fails while the node is
 	// not registered.
 	Submit(commands []byte, n int) error

@@ -470,8 +470,10 @@ func (s *Session) submitWith(joined int, submit func([]byte, int) error) error {
 		s.published.Add(s.publishes)
 	}
 	s.publishes, s.metered = 0, 0
-	s.group.submitter.AwaitTurn(s.vhost, len(s.buf)+joined)
+	size := len(s.buf) + joined
+	endTurn := s.group.submitter.AwaitTurn(s.vhost, size)
 	s.err = submit(s.buf, s.n)
+	endTurn(size)
 	s.n = 0
 	s.submitted()
 	s.promises.made = false

@@ -57,7 +57,9 @@ type turnGroup struct {
 	bytes map[string]int // by vhost
 }
 
-func (g *turnGroup) AwaitTurn(vhost string, bytes int) { g.bytes[vhost] += bytes }
+func (g *turnGroup) AwaitTurn(vhost string, bytes int) func(int) {
+	return func(ended int) { g.bytes[vhost] += min(bytes, ended) }
+}
 
 func TestCommandsAndPiecesAwaitTheTurnOfTheirVhost(t *testing.T) {
 	g := &turnGroup{bytes: map[string]int{}}

@@ -190,7 +190,7 @@ func (s *Site) Submit(commands []byte, _ int) error {
 }
 
 // AwaitTurn implements session.Submitter.
-func (*Site) AwaitTurn(string, int) {}
+func (*Site) AwaitTurn(string, int) func(int) { return func(int) {} }
 
 // SubmitLater implements session.Submitter.
 func (s *Site) SubmitLater(commands []byte, n int) error { return s.Submit(commands, n) }

@@ -58,10 +58,11 @@ func (r *Replica) Local() bool {
 func (r *Replica) IsNew(index uint64) bool { return r.Raft() != nil && index > r.lastAtStart }
 
 // AwaitTurn implements session.Submitter.
-func (r *Replica) AwaitTurn(vhost string, bytes int) {
+func (r *Replica) AwaitTurn(vhost string, bytes int) (end func(bytes int)) {
 	if g := r.Raft(); g != nil {
-		g.AwaitTurn(vhost, bytes)
+		return g.AwaitTurn(vhost, bytes)
 	}
+	return func(int) {}
 }
 
 // Submit implements session.Submitter.
