@@ -80,6 +80,14 @@ type Link struct {
 	Guard, SourceGuard entry.Guard
 }
 
+// Waits reports whether the group's confirms wait for the standby, by automatic failover or by a mode.
+func (l Link) Waits() bool {
+	if l.Guard.On() {
+		return l.Guard.Holds()
+	}
+	return l.Confirms == entry.GateUp
+}
+
 // linkRow holds the stored fields of Link.
 type linkRow struct {
 	Role             Role

@@ -19,9 +19,16 @@ const (
 // change sends requests of the form "METHOD PATH BODY".
 func change(t *testing.T, n *Node, requests ...string) {
 	t.Helper()
+	changeOr(t, n, "", requests...)
+}
+
+// changeOr also accepts the errors with a text, unless that is "".
+func changeOr(t *testing.T, n *Node, accepted string, requests ...string) {
+	t.Helper()
 	for _, r := range requests {
 		parts := strings.Fields(r)
-		if status, text := nodetest.Request(t, n, "guest:guest", parts[0], parts[1], parts[2]); status >= 300 {
+		status, text := nodetest.Request(t, n, "guest:guest", parts[0], parts[1], parts[2])
+		if status >= 300 && (accepted == "" || !strings.Contains(text, accepted)) {
 			t.Fatalf("%s: %d %s", r, status, text)
 		}
 	}
@@ -84,7 +91,7 @@ func TestTheClustersModeCoversEveryVhost(t *testing.T) {
 				time.Sleep(3 * time.Second)
 				nodetest.Stop(t, standby)
 				time.Sleep(3 * time.Second)
-				change(t, n, requests...)
+				changeOr(t, n, "the change was made on this site", requests...)
 				if name == "after a restart" {
 					nodetest.Stop(t, n)
 					n = start(t, from)

@@ -50,7 +50,10 @@ func TestTheAuditLogOfASynchronousPairNeedsNoWitness(t *testing.T) {
 	})
 }
 
-// keepsItsChanges makes changes beside a slow link, loses the primary, and requires their records after a failover.
+// madeOnlyHere is in the answer to a change that a synchronous standby lacks.
+const madeOnlyHere = "the change was made on this site"
+
+// keepsItsChanges makes changes beside a slow and a cut link, loses the primary, and requires their records after a failover.
 func (p linkedSites) keepsItsChanges(failOver func()) {
 	random := p.Random("changes")
 	p.narrowLink(16 << 10)
@@ -61,6 +64,9 @@ func (p linkedSites) keepsItsChanges(failOver func()) {
 		succeeded = append(succeeded, name)
 	}
 	p.cutLink()
+	if p.primary.contact().Config.Witness == "" { // with one, the primary would go on alone, and the standby would not take over
+		p.primary.contact().mustRefuse(http.MethodPut, "/api/vhosts/late", "{}", madeOnlyHere)
+	}
 	p.primary.killNodes()
 	failOver()
 	n := p.standby.contact()

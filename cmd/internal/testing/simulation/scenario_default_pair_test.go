@@ -78,9 +78,17 @@ func TestNoOtherChangeWeakensAModeWithoutTheRequiredStandby(t *testing.T) {
 		restore.at = primary.awaitRecoveryPoint()
 		primary.mustSubmit(http.MethodDelete, "/api/policies/shop/p", "")
 		primary.mustSubmit(http.MethodPut, "/api/operator-policies/%2F/p", fmt.Sprintf(policy, `"link-on-loss":"block"`))
-		partition(w, []string{primary.Name}, []string{standby.Name})
+		var heal func()
+		cutOffFirstAttempts := func() { // only the last part has the policy, and the others are repeated
+			if heal == nil {
+				heal = partition(w, []string{primary.Name}, []string{standby.Name})
+				return
+			}
+			heal()
+			heal = nil
+		}
+		restore.before("parts", cutOffFirstAttempts).mustFail(w, "would not learn")
 		primary.mustRefuse(http.MethodPut, "/api/operator-policies/%2F/q", fmt.Sprintf(policy, `"link-confirm":"sync"`), "would not learn")
-		restore.mustFail(w, "would not learn")
 	})
 }
 

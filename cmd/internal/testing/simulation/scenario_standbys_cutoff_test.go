@@ -39,7 +39,8 @@ func TestOtherSitesAreChosenWhileTheSuccessorIsCutOff(t *testing.T) {
 		client := a.contact().openClient("")
 		client.declare("classic", "work")
 		heal := partition(w, Names(a.Nodes), Names(b.Nodes))
-		a.ChooseSynchronous(a, c)
+		a.contact().mustRefuse(http.MethodPut, modeParameterPath,
+			`{"value":{"link-confirm":"sync","link-on-loss":"degrade(10s)","sites":["a","c"]}}`, madeOnlyHere)
 		pending := client.send("work", "a job")
 		a.waitsForNoneBut(b)
 		if pending.Acked() {
@@ -77,8 +78,12 @@ func TestPoliciesThatAreSetWhileAStandbyIsCutOffWaitForTheSuccessor(t *testing.T
 		for i, vhost := range []string{"%2F", "shop"} {
 			heal := partition(w, Names(a.Nodes), Names(w.Sites[1+i].Nodes))
 			time.Sleep(3 * time.Second)
-			a.contact().mustSubmit(http.MethodPut, "/api/policies/"+vhost+"/link",
-				`{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync","link-on-loss":"block"}}`)
+			path, policy := "/api/policies/"+vhost+"/link", linkPolicy(`{"link-confirm":"sync","link-on-loss":"block"}`)
+			if i == 0 { // the successor is cut off
+				a.contact().mustRefuse(http.MethodPut, path, policy, madeOnlyHere)
+			} else {
+				a.contact().mustSubmit(http.MethodPut, path, policy)
+			}
 			a.waitsForNoneBut(b)
 			heal()
 			w.AwaitStandbys(a, b, c)

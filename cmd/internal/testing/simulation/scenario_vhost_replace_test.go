@@ -177,9 +177,7 @@ func TestAVhostIsReplacedOnlyOnceTheStandbyHasTheRestoredOne(t *testing.T) {
 			`{"value":{"link-confirm":"bounded","link-max-lag":"600s"}}`)
 		time.Sleep(replyTime)
 		present := mustGet[api.Vhost](n, "/api/vhosts/shop").ID
-		p.awaitCaughtUp()
-		p.standby.killNodes()
-		restore.mustFail(w, "has not caught up")
+		restore.before("replace", p.standby.killNodes).mustFail(w, "has not caught up")
 		if id := mustGet[api.Vhost](n, "/api/vhosts/shop").ID; id != present {
 			w.Errorf("the vhost was replaced without the standby")
 		}

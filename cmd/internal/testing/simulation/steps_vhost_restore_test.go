@@ -32,6 +32,18 @@ func viaNode(n *Node) func(string) (*Node, error) {
 	return func(string) (*Node, error) { return n, nil }
 }
 
+// before returns the same restore, with a fault before each request of a step, such as "parts" or "replace".
+func (x vhostRestore) before(step string, fault func()) vhostRestore {
+	via := x.via
+	x.via = func(path string) (*Node, error) {
+		if strings.HasSuffix(path, "/restore/"+step) {
+			fault()
+		}
+		return via(path)
+	}
+	return x
+}
+
 // run returns when the command ends. It may be called from any goroutine.
 func (x vhostRestore) run(ctx context.Context, w *World) (*vhostrestore.Plan, error) {
 	if x.from == nil {

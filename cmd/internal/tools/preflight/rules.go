@@ -43,6 +43,7 @@ var rules = []rule{
 	{"stored-rules", "returns to a default", cannotSee("your procedures")},
 	{"forced-promotions", "promote, replace or remove a standby", cannotSee("your scripts")},
 	{"synchronous-pairs", "set up an asynchronous standby", cannotSee("your procedures")},
+	{"unreplicated-changes", "while a synchronous standby is down", cannotSee("your scripts")},
 	{"restore-procedure", "a restore procedure", cannotSee("your procedures")},
 	{"only-replica", "a placement rule with one replica", cannotSee("how you restart your nodes")},
 	{"vhost-share", "a vhost that holds most", cannotSee("how far your backlogs grow")},

@@ -113,27 +113,17 @@ func progressOf(r *groups.Replica, _ struct{}) (p groupProgress, err error) {
 	return p, nil
 }
 
-// manualWait limits AwaitStandby without automatic failover. An operator must then be able to change the modes, or to
-// restore a vhost, while the standby is away.
-const manualWait = 2 * time.Second
-
 // AwaitStandby returns once the standby has everything that this node has applied or has seen
 // applied elsewhere, or at once if confirms do not wait for it. The error is that of ctx.
 func (d *Driver) AwaitStandby(ctx context.Context) error {
 	set := d.o.Groups
-	if s, _ := d.snapshot(); s.On() || slices.ContainsFunc(set.All(), func(id uint64) bool { return set.Link(id).Guard.On() }) {
-		return d.awaitGroups(ctx)
+	mayWait := func(id uint64) bool {
+		l := set.Link(id)
+		return l.Guard.On() || l.Waits()
 	}
-	if waits(d.governing(groups.System)) {
-		limited, cancel := context.WithTimeout(ctx, manualWait)
-		defer cancel()
-		_ = d.awaitGroups(limited) // another problem reports the absent standby
+	if s, _ := d.snapshot(); !s.On() && !slices.ContainsFunc(set.All(), mayWait) {
+		return nil
 	}
-	return nil
-}
-
-func (d *Driver) awaitGroups(ctx context.Context) error {
-	set := d.o.Groups
 	for ids := set.All(); len(ids) > 0; task.Sleep(ctx, stepInterval) {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -145,19 +135,11 @@ func (d *Driver) awaitGroups(ctx context.Context) error {
 			}
 		}
 		// A primary whose confirms do not wait for the standby can ignore groups that have not responded.
-		if ids = slices.Collect(maps.Keys(failed)); len(ids) == 0 || !waits(d.governing(groups.System)) {
+		if ids = slices.Collect(maps.Keys(failed)); len(ids) == 0 || !d.governing(groups.System).Waits() {
 			break
 		}
 	}
 	return nil
-}
-
-// waits reports whether a group's confirms wait for the standby, by automatic failover or by a mode.
-func waits(l core.Link) bool {
-	if l.Guard.On() {
-		return l.Guard.Holds()
-	}
-	return l.Confirms == entry.GateUp
 }
 
 // governing returns the replication state that decides whether a group's changes wait for the standby. A new group has
@@ -170,7 +152,7 @@ func (d *Driver) governing(id uint64) core.Link {
 	}
 	if id == groups.System && !own.Guard.On() {
 		for _, data := range set.Data() {
-			if l := set.Link(data); waits(l) {
+			if l := set.Link(data); l.Waits() {
 				return l
 			}
 		}
@@ -182,7 +164,7 @@ func (d *Driver) governing(id uint64) core.Link {
 func (d *Driver) awaitGroup(ctx context.Context, id uint64, p groupProgress) error {
 	for ; ctx.Err() == nil; task.Sleep(ctx, 2*time.Millisecond) {
 		l := d.governing(id)
-		holds, reader := waits(l), l.ConfirmsFor
+		holds, reader := l.Waits(), l.ConfirmsFor
 		if p.Guard.Over(l.Guard) {
 			holds, reader = p.Guard.Holds(), p.Reader
 		}
