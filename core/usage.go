@@ -10,7 +10,10 @@ func (x *delayed) countBytes(in *sizes.Stored, n int) {
 	in.CountWaiting(n, bytes, x.Queue == 0 && x.Died == 0, x.Exchange)
 }
 
-func (p *pending) storedBytes() uint64 { return uint64(p.Size) + uint64(partsBytes(p.Parts)) }
+// storedBytes includes the copies that the commit will make, because a commit cannot wait for its vhost's budget.
+func (p *pending) storedBytes() uint64 {
+	return (uint64(p.Size) + uint64(partsBytes(p.Parts))) * uint64(max(len(p.Routes), 1))
+}
 
 func (q *queue) memory() uint64 {
 	c := sizes.Counts{Queues: 1, Consumers: q.consumers.len(), Ready: q.ready.Len(), InFlight: int(q.Unacked), Delayed: q.delayed.len()}

@@ -51,6 +51,7 @@ type meter struct {
 
 	credit          atomic.Pointer[Credit] // never nil
 	bytes, messages atomic.Int64           // spent since the credit was granted
+	withheld        atomic.Int64           // this vhost's part of Flow.blocked
 	refusedWorker   atomic.Bool            // a settlement waits for room since the last grant
 
 	// Flow.mu guards the rest.
@@ -105,6 +106,12 @@ func (m *meter) countBytes(bytes int) {
 		m.bytes.Add(int64(bytes))
 		m.blockIfUsedUp()
 	}
+}
+
+// keepBack is Flow.KeepBack for a vhost's share, which is as much as it leaves to the others. If one vhost took all the room,
+// the settlements of the others' workers would stay unread behind their first withheld publish. m may be nil.
+func (m *meter) keepBack(bytes int) (room bool) {
+	return m == nil || m.withheld.Add(int64(bytes)) < blockedBytesMax-m.flow.blocked.Load()
 }
 
 func (m *meter) blockIfUsedUp() {

@@ -28,8 +28,9 @@ type Intake struct {
 	impersonates func() bool
 	session      *Session // see Serve; may be nil
 
-	withheldBytes int  // this connection's share of Flow.blocked
-	nodeFull      bool // the node's limit was reached when withheldBytes last changed
+	withheldBytes int    // this connection's share of Flow.blocked
+	nodeFull      bool   // the node's limit, or the vhost's share of it, was reached when withheldBytes last changed
+	withheldBy    *meter // set if the vhost's own budget was used up when the first of those bytes came
 
 	admitting  bool // Admit is running
 	awaitsRoom bool // see AwaitsRoom
@@ -113,9 +114,13 @@ func (in *Intake) Blocked() (reason string, yes bool) {
 // Withhold counts input that the connection buffers unprocessed, against the limits of the
 // connection and of the node. The connection must Release all of it before it ends.
 func (in *Intake) Withhold(bytes int) {
+	if in.withheldBytes == 0 {
+		in.withheldBy = in.flow.overBudget(in.vhost)
+	}
 	in.withheldBytes += bytes
 	in.awaitsRoom = in.awaitsRoom && in.withheldBytes > 0
-	in.nodeFull = !in.flow.KeepBack(bytes)
+	nodeHasRoom := in.flow.KeepBack(bytes)
+	in.nodeFull = !in.withheldBy.keepBack(bytes) || !nodeHasRoom
 }
 
 // Release reverses Withhold, for input that is processed or discarded.

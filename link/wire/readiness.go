@@ -13,4 +13,6 @@ type Readiness struct {
 	Entrances string `json:"entrances,omitempty"`
 	// AsksWitness is set if a promotion without force depends on the witness, although automatic failover is off.
 	AsksWitness bool `json:"asks_witness,omitempty"`
+	// DiskRoom is the bytes that the sending node has left before its disk alarm, but at least 1. It is 0 if that is unknown.
+	DiskRoom int64 `json:"disk_room,omitempty"`
 }

@@ -107,7 +107,6 @@ func (n *Node) openBroker() error {
 		Limits:  n.cfg.Alarms(),
 		Resized: n.o.MemoryLimitReloaded,
 	})
-	n.budgets = budget.New(budget.Options{Groups: n.groups, Flow: n.broker.Flow(), Room: n.alarms.Room, Home: n.VhostHome})
 	n.encryption = encryption.New(encryption.Options{
 		Node:   n.Name(),
 		Dir:    n.dir,
@@ -118,6 +117,11 @@ func (n *Node) openBroker() error {
 	n.disk = n.newDiskMonitor()
 	n.mover = n.newMover()
 	return nil
+}
+
+func (n *Node) diskRoom() int64 {
+	disk, _, _ := n.alarms.Room()
+	return disk
 }
 
 func (n *Node) newBroker() *session.Broker {
@@ -188,6 +192,7 @@ func (n *Node) openSite() error {
 		Audit:      n.audit,
 		Name:       func() string { return n.o.Live.Now().SiteName },
 		Disk:       n.space,
+		DiskRoom:   n.diskRoom,
 		Encrypts:   n.encryption.Encrypts,
 		BackedUp:   n.backedUp.Note,
 		LastBackup: n.backedUp.Until,
@@ -197,6 +202,9 @@ func (n *Node) openSite() error {
 		Avoided:     n.avoidedAsSource,
 	})
 	n.onClose(n.site.Close)
+	n.budgets = budget.New(budget.Options{
+		Groups: n.groups, Flow: n.broker.Flow(), Room: n.alarms.Room, Standbys: n.site.StandbysRoom, Home: n.VhostHome,
+	})
 	n.gate = n.site.Gate()
 	n.remoteGate = remotegate.New(n.groups, n.gate)
 	n.readers = streams.NewReaders(n.groups, n.gate, n.log)

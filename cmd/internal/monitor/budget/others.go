@@ -24,6 +24,8 @@ var usageOf = groups.NewQuery("stored-bytes", func(m *core.View, _ bool) usage {
 // report is what a node tells the others.
 type report struct {
 	Room Room `json:"room"`
+	// Standbys is Options.Standbys. A standby may reach only some of the nodes.
+	Standbys map[string]int64 `json:"standbys,omitempty"`
 	// Published counts the messages that the node's clients have published, in each vhost with a rate.
 	Published map[string]int64 `json:"published,omitempty"`
 }
@@ -31,14 +33,14 @@ type report struct {
 var reportMethod = peer.Method[peer.None, report]{Name: "budget"}
 
 func (s *Service) report(peer.None) report {
-	r := report{Room: s.ownRoom()}
+	r := s.ownReport()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r.Published = maps.Clone(s.published)
 	return r
 }
 
-func (s *Service) ownRoom() Room {
+func (s *Service) ownReport() report {
 	disk, memory, memoryLimit := s.o.Room()
 	r := ample
 	if disk >= 0 {
@@ -47,11 +49,11 @@ func (s *Service) ownRoom() Room {
 	if memory >= 0 {
 		r.Memory, r.MemoryLimit = min(memory, unlimited), memoryLimit
 	}
-	return r
+	return report{Room: r, Standbys: s.o.Standbys()}
 }
 
 // roomOf returns the room that a group's vhosts share. The caller holds s.mu.
-func (s *Service) roomOf(group uint64, own Room) Room {
+func (s *Service) roomOf(group uint64, own report) Room {
 	if !s.shared {
 		return ample
 	}
@@ -61,13 +63,31 @@ func (s *Service) roomOf(group uint64, own Room) Room {
 		if r, known := s.reports[id]; known {
 			voters = append(voters, r.Room)
 		} else if id == s.o.Groups.Self() {
-			voters = append(voters, own)
+			voters = append(voters, own.Room)
 		}
 	}
-	if status.Remote {
-		return ofMajority(voters)
+	room := ofMajority(voters)
+	if !status.Remote {
+		room = room.within(own.Room) // this node's own alarm blocks all its publishers
 	}
-	return ofMajority(voters).within(own) // this node's own alarm blocks all its publishers
+	if l := s.o.Groups.Link(group); l.Waits() { // a full standby would stop the confirms of every vhost
+		room.Disk = min(room.Disk, s.standbyRoom(l.ConfirmsFor, own))
+	}
+	return room
+}
+
+// standbyRoom returns a standby's disk space, as this node or else another one has heard it. The caller holds s.mu.
+func (s *Service) standbyRoom(reader string, own report) int64 {
+	if disk, heard := own.Standbys[reader]; heard {
+		return disk
+	}
+	lowest := int64(unlimited)
+	for _, r := range s.reports {
+		if disk, heard := r.Standbys[reader]; heard {
+			lowest = min(lowest, disk)
+		}
+	}
+	return lowest
 }
 
 func (s *Service) askOthers(ctx context.Context) error {

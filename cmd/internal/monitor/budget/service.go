@@ -32,6 +32,8 @@ type Options struct {
 	Flow   *session.Flow
 	// Room returns what this node has left before its alarms. A negative value means that the resource has no alarm.
 	Room func() (disk, memory, memoryLimit int64)
+	// Standbys returns the disk space that standbys have reported to this node, by their readers' names.
+	Standbys func() map[string]int64
 	// Home returns the groups of a vhost, and false if it is not served.
 	Home func(vhost string) (session.Home, bool)
 }
@@ -146,9 +148,9 @@ func (s *Service) addUp() (usual use) {
 	}
 	s.shared = inUse > 1
 	usual.room = ample
-	own := ample
+	var own report
 	if s.shared {
-		own = s.ownRoom()
+		own = s.ownReport()
 	}
 	s.uses = map[string]*use{}
 	for group, measured := range s.measured {

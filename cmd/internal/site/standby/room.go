@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/diskspace"
 	"github.com/understudy-mq/understudy/link"
+	"github.com/understudy-mq/understudy/link/wire"
 )
 
 // This file keeps the disk space that a standby needs for its promotion, and for the consumers that then drain it.
@@ -21,6 +22,25 @@ const (
 )
 
 var errNoRoom = errors.New("this standby keeps its last disk space for a promotion: enlarge its disk")
+
+func (s *Site) readiness() wire.Readiness {
+	r := s.health.Fitness().Readiness
+	if room := s.o.DiskRoom(); room >= 0 {
+		r.DiskRoom = max(room, 1)
+	}
+	return r
+}
+
+// StandbysRoom returns the disk space that each standby has just reported to this node, by its reader's name.
+func (s *Site) StandbysRoom() map[string]int64 {
+	rooms := map[string]int64{}
+	for reader, r := range s.source.Contacts().Readiness {
+		if r.DiskRoom > 0 {
+			rooms[reader] = r.DiskRoom
+		}
+	}
+	return rooms
+}
 
 // forwardWithinRoom forwards entries, and postpones the first whose messages do not fit.
 func (r *replica) forwardWithinRoom(entries []entry.Replay) error {

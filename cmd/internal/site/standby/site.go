@@ -60,6 +60,7 @@ type Options struct {
 
 	Name       func() string // returns the setting site-name
 	Disk       *diskspace.Account
+	DiskRoom   func() int64      // returns the bytes that are left before the disk alarm; negative without one
 	Encrypts   func() bool       // reports whether this node encrypts its files
 	BackedUp   func(until int64) // a backup contains everything up to this time, in Unix ms
 	LastBackup func() int64      // the newest such time, or 0
@@ -227,7 +228,7 @@ func (s *Site) Start(tasks *task.Runner, addRoutes func(*source.Server)) error {
 		Level:     s.o.Levels.MembersLevel,
 		Logger:    s.log,
 		Alert:     s.health.Alert,
-		Readiness: func() wire.Readiness { return s.health.Fitness().Readiness },
+		Readiness: s.readiness,
 		BackedUp:  s.o.BackedUp,
 		Site:      s.o.Name,
 		Clients:   s.o.Addresses,

@@ -52,6 +52,20 @@ func (c scriptedClient) withoutConfirms() *amqp.Channel {
 	return ch
 }
 
+func (c scriptedClient) declareCopies() {
+	for i := range fanOut {
+		c.declareBound(fmt.Sprint("q", i), nil)
+	}
+}
+
+func (n *Node) openTransaction() func(int, string) error {
+	ch := n.openClient("noisy").withoutConfirms()
+	n.world.Must("begin a transaction", ch.Tx())
+	return func(_ int, body string) error {
+		return ch.Publish(jobExchange, "q", false, false, amqp.Publishing{Body: []byte(body)})
+	}
+}
+
 var waysOfStoring = map[string]storing{
 	"ready": {prepare: func(c scriptedClient) { c.declareBound("q", nil) }, place: `queue \"q\"`},
 	"unacknowledged": {place: `queue \"q\"`, prepare: func(c scriptedClient) {
@@ -60,11 +74,7 @@ var waysOfStoring = map[string]storing{
 		c.world.Must("consume", err)
 	}},
 	"stream": {prepare: func(c scriptedClient) { c.declareBound("q", amqp.Table{"x-queue-type": "stream"}) }, place: `stream \"q\"`},
-	"copies": {copies: fanOut, place: `queue \"q0\"`, prepare: func(c scriptedClient) {
-		for i := range fanOut {
-			c.declareBound(fmt.Sprint("q", i), nil)
-		}
-	}},
+	"copies": {copies: fanOut, place: `queue \"q0\"`, prepare: scriptedClient.declareCopies},
 	"dead letters": {place: `queue \"dead\"`, prepare: func(c scriptedClient) {
 		c.declare("classic", "dead")
 		c.declareBound("q", amqp.Table{"x-message-ttl": 1, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
@@ -90,13 +100,10 @@ var waysOfStoring = map[string]storing{
 	},
 	"open transaction": {
 		place: "open transactions", prepare: func(c scriptedClient) { c.declareBound("q", nil) },
-		open: func(n *Node) func(int, string) error {
-			ch := n.openClient("noisy").withoutConfirms()
-			n.world.Must("begin a transaction", ch.Tx())
-			return func(_ int, body string) error {
-				return ch.Publish("", "q", false, false, amqp.Publishing{Body: []byte(body)})
-			}
-		},
+		open: (*Node).openTransaction,
+	},
+	"transaction with copies": {
+		copies: fanOut, place: "open transactions", prepare: scriptedClient.declareCopies, open: (*Node).openTransaction,
 	},
 	"retained": {place: "retained messages", prepare: func(scriptedClient) {}, open: func(n *Node) func(int, string) error {
 		socket, err := n.world.Clients.DialContext(context.Background(), "tcp", n.Name+mqttPort)
@@ -274,6 +281,33 @@ func TestAVhostThatIsAloneFillsTheDiskUpToItsAlarm(t *testing.T) {
 			w.Errorf("the only vhost waits at %d bytes, because %s", n.storedIn("%2F"), b.Reason)
 		}
 		n.mustSubmit(http.MethodDelete, "/api/queues/%2F/q", "")
+	})
+}
+
+func TestAVhostLeavesRoomOnTheSmallerDiskOfASynchronousStandby(t *testing.T) {
+	Search(t, 2, func(w *World) {
+		const diskBytes, bodyBytes = 64 << 20, 64 << 10
+		p := addLinkedSites(w, oneOrThree(w), 1, 1)
+		for _, n := range p.standby.Nodes {
+			n.TuneRaft = func(o *replication.Options) { o.SegmentBytes, o.CheckpointBytes = smallSegmentBytes, smallSegmentBytes }
+			n.diskBytes, n.Config.DiskFreeMin = diskBytes, fmt.Sprint(diskBytes/2)
+		}
+		p.start().requireSync("block")
+		n := Pick(w.Random("entrance"), p.primary.Nodes)
+		p.primary.createVhost("noisy", "{}")
+		checkQuiet := n.staysQuiet("")
+		c := n.openClient("noisy")
+		c.declare("classic", "q")
+		blocked := c.conn.NotifyBlocked(make(chan amqp.Blocking, 1000))
+		for sent := 0; len(blocked) == 0 && sent < diskBytes; sent += bodyBytes {
+			c.send("q", strings.Repeat("x", bodyBytes))
+			time.Sleep(20 * time.Millisecond)
+		}
+		if b := nextFrom(w, "the block", blocked); !strings.Contains(b.Reason, "share of the disk") {
+			w.Errorf("the noisy vhost waits, because %s", b.Reason)
+		}
+		checkQuiet()
+		n.mustSubmit(http.MethodDelete, "/api/queues/noisy/q", "")
 	})
 }
 
