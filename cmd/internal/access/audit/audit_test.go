@@ -265,7 +265,7 @@ func TestAListingHasEveryLineThatWasNotedBeforeIt(t *testing.T) {
 		l := open(t, vfs.NewMem(), Options{})
 		for n := 1; n <= 3; n++ {
 			l.Note(Event{Event: "login"})
-			if events, err := l.Last(10, func(*Event) bool { return true }); err != nil || len(events) != n {
+			if events, err := l.Last(10, time.Time{}, func(*Event) bool { return true }); err != nil || len(events) != n {
 				t.Fatalf("%d of %d lines: %v", len(events), n, err)
 			}
 		}

@@ -16,7 +16,7 @@ import (
 // changedUsers returns the users of all changes, oldest first.
 func changedUsers(t *testing.T, l *Log) (names []string) {
 	t.Helper()
-	events, err := l.Last(1000, (*Event).IsChange)
+	events, err := l.Last(1000, time.Time{}, (*Event).IsChange)
 	if err != nil {
 		t.Fatal(err)
 	}

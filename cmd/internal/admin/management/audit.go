@@ -58,9 +58,7 @@ func (c *Cluster) ownAudit(ask *api.AuditAsk) []api.AuditLine {
 	if ask == nil {
 		return rows
 	}
-	events, err := c.audit.log.Last(ask.Count, func(e *audit.Event) bool {
-		return (ask.Before.IsZero() || e.Time.Before(ask.Before)) && (!ask.Changes || e.IsChange())
-	})
+	events, err := c.audit.log.Last(ask.Count, ask.Before, func(e *audit.Event) bool { return !ask.Changes || e.IsChange() })
 	if err != nil {
 		c.log.Error("read the audit log", "error", err)
 	}

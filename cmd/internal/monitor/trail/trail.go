@@ -134,7 +134,7 @@ func (t *Trail) rereadFile() error {
 		return nil
 	}
 	oldest, since := time.Now().Add(-Retention), t.keptSince()
-	missing, err := t.o.Log.Last(waitingMax, func(e *audit.Event) bool {
+	missing, err := t.o.Log.Last(waitingMax, time.Time{}, func(e *audit.Event) bool {
 		return e.IsChange() && e.Time.After(oldest) && keyAt(e.Time) > since[e.Principal] && !t.has(keyOf(e))
 	})
 	for _, e := range slices.Backward(missing) {
