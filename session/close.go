@@ -11,7 +11,10 @@ import (
 const closeWait = 10 * time.Second
 
 // End closes the session cleanly, without waiting. No events follow.
-func (s *Session) End() { s.leave(&entry.End{}, nil) }
+func (s *Session) End() { s.leave(&entry.End{}, nil, s.Flush) }
+
+// EndLater is End for a session that holds nothing. Its end may wait a few milliseconds, to share a log entry.
+func (s *Session) EndLater() { s.leave(&entry.End{}, nil, s.FlushLater) }
 
 // Detach reports that the session's connection is lost. No events follow.
 func (s *Session) Detach() {
@@ -20,7 +23,7 @@ func (s *Session) Detach() {
 		s.releaseWithheld(func(uint16) bool { return true })
 		return
 	}
-	s.leave(&entry.Detach{}, nil)
+	s.leave(&entry.Detach{}, nil, s.Flush)
 }
 
 // Close is End, but returns nil only once the session's earlier commands, such as acknowledgements,
@@ -31,7 +34,7 @@ func (s *Session) Close() error {
 		return nil
 	}
 	applied := make(chan *Error, 1)
-	if !s.leave(&entry.End{}, applied) {
+	if !s.leave(&entry.End{}, applied, s.Flush) {
 		return unconfirmedClose("the session has already ended")
 	}
 	defer s.group.stopWaiting(s, applied)
@@ -57,7 +60,7 @@ func unconfirmedClose(cause string) error {
 
 // leave submits the attachment's last command, and reports whether the session was still attached.
 // applied, if it is not nil, then gets the result.
-func (s *Session) leave(cmd entry.Addressed, applied chan *Error) bool {
+func (s *Session) leave(cmd entry.Addressed, applied chan *Error, flush func() error) bool {
 	s.releaseWithheld(func(uint16) bool { return true })
 	registration, ok := s.group.forget(s, applied)
 	s.pause.set(false) // a removed session gets no effect that could end the pause
@@ -76,7 +79,7 @@ func (s *Session) leave(cmd entry.Addressed, applied chan *Error) bool {
 		s.appendCommand(&entry.Abandoned{})
 	}
 	s.Do(cmd)
-	if s.Flush() != nil { // the other commands are lost, but the end of the attachment must not be
+	if flush() != nil { // the other commands are lost, but the end of the attachment must not be
 		go s.group.insist(registration, entry.Append(nil, cmd))
 	}
 	return true

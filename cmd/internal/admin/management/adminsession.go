@@ -24,6 +24,7 @@ const (
 // an AMQP client's session.
 type adminSession struct {
 	*session.Session
+	opening bool // the reply to the channel's opening has not been taken yet
 
 	wake   task.Signal // signalled when an event arrives or the session closes
 	mu     sync.Mutex
@@ -65,17 +66,24 @@ func (c *Cluster) adminSession(ctx context.Context, user, vhost string) (*adminS
 
 // adminSessionAs is adminSession with a connection name, which must begin with adminSessionName.
 func (c *Cluster) adminSessionAs(ctx context.Context, user, vhost, name string) (*adminSession, error) {
-	t := &adminSession{wake: task.NewSignal()}
-	return c.begin(ctx, t, session.Attach{
-		Vhost: vhost, User: user, Connection: name, Own: api.IsLocal(ctx),
-		Lease: auth.NewLease(auth.FromContext(ctx)),
-	})
+	t, err := c.begin(ctx, attachOf(ctx, user, vhost, name))
+	if err != nil {
+		return nil, err
+	}
+	if err := t.awaitChannel(ctx); err != nil {
+		t.End()
+		return nil, err
+	}
+	return t, nil
+}
+
+func attachOf(ctx context.Context, user, vhost, name string) session.Attach {
+	return session.Attach{Vhost: vhost, User: user, Connection: name, Own: api.IsLocal(ctx), Lease: auth.NewLease(auth.FromContext(ctx))}
 }
 
 // trusted opens an admin session without permission checks, for an administrator's import into any
 // vhost.
 func (c *Cluster) trusted(ctx context.Context, user, vhost string) (*adminSession, error) {
-	t := &adminSession{wake: task.NewSignal()}
 	a := session.Attach{Vhost: vhost, User: user, Connection: adminSessionName, Own: true}
 	if who := auth.FromContext(ctx); who != nil {
 		// The session gets the caller's identity only so that it is not attributed to a local user of the
@@ -83,10 +91,12 @@ func (c *Cluster) trusted(ctx context.Context, user, vhost string) (*adminSessio
 		// admitted its caller.
 		a.Lease = auth.NewLease(&auth.Identity{User: who.User, Owner: who.Owner, Grants: who.Grants})
 	}
-	return c.begin(ctx, t, a)
+	return c.begin(ctx, a)
 }
 
-func (c *Cluster) begin(ctx context.Context, t *adminSession, a session.Attach) (*adminSession, error) {
+// begin attaches a session. The opening of its channel shares a log entry with the first command, and a refusal
+// of the channel is that command's error.
+func (c *Cluster) begin(ctx context.Context, a session.Attach) (*adminSession, error) {
 	if err := cmp.Or(c.groups.ReadOnly(), c.Err()); err != nil {
 		return nil, err
 	}
@@ -94,16 +104,30 @@ func (c *Cluster) begin(ctx context.Context, t *adminSession, a session.Attach) 
 	// The wait for a vhost's fragments is shorter than the request timeout, so that the caller gets
 	// the error that names the unavailable fragment.
 	a.TopologyWait = controlTimeout * 4 / 5
+	t, fragmented := &adminSession{wake: task.NewSignal(), opening: true}, false
+	a.InFragment = func(uint64) { fragmented = true }
 	s, err := c.broker.Attach(ctx, a, t)
 	if err != nil {
 		return nil, refusal(err)
 	}
 	t.Session = s
-	if _, err := t.do(ctx, &entry.ChannelOpen{Ref: adminRef()}); err != nil {
-		s.End()
-		return nil, err
+	t.Do(&entry.ChannelOpen{Ref: adminRef()})
+	if fragmented { // a change of all fragments would not notice a refused channel
+		if err := t.awaitChannel(ctx); err != nil {
+			s.End()
+			return nil, err
+		}
 	}
 	return t, nil
+}
+
+// awaitChannel returns once the session's channel is open.
+func (t *adminSession) awaitChannel(ctx context.Context) (err error) {
+	if t.opening {
+		t.opening = false
+		_, err = t.answer(ctx)
+	}
+	return err
 }
 
 // adminRef addresses a command to the admin session's channel. The session adds its own id.
@@ -117,6 +141,9 @@ func (t *adminSession) do(ctx context.Context, cmd entry.Addressed) (session.Eve
 
 // answer submits the buffered commands, and waits for the next event.
 func (t *adminSession) answer(ctx context.Context) (session.Event, error) {
+	if err := t.awaitChannel(ctx); err != nil {
+		return session.Event{}, err
+	}
 	if err := t.Flush(); err != nil {
 		return session.Event{}, api.Unavailable{Err: err}
 	}
@@ -157,14 +184,14 @@ func (t *adminSession) next() (e session.Event, err error, ok bool) {
 func (c *Cluster) run(ctx context.Context, user, vhost string, command func() (entry.Addressed, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
-	t, err := c.adminSession(ctx, user, vhost)
+	t, err := c.begin(ctx, attachOf(ctx, user, vhost, adminSessionName))
 	if err != nil {
 		return err
 	}
-	defer t.End()
+	defer t.EndLater()
 	cmd, err := command()
 	if err := cmp.Or(c.Err(), err); err != nil {
-		return err
+		return cmp.Or(t.awaitChannel(ctx), err) // a synchronous standby then has the state that command has read
 	}
 	_, err = t.do(ctx, cmd)
 	return err

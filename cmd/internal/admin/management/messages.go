@@ -196,14 +196,12 @@ func (c *Cluster) PublishMessage(ctx context.Context, user, vhost, exchange stri
 	}
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
-	t, err := c.adminSession(ctx, user, vhost)
+	t, err := c.begin(ctx, attachOf(ctx, user, vhost, adminSessionName))
 	if err != nil {
 		return false, err
 	}
-	defer t.End()
-	if _, err := t.do(ctx, &entry.ConfirmSelect{Ref: adminRef()}); err != nil {
-		return false, err
-	}
+	defer t.EndLater()
+	t.Do(&entry.ConfirmSelect{Ref: adminRef(), NoWait: true})
 	return t.publish(ctx, rec)
 }
 

@@ -176,3 +176,20 @@ func TestACallerLearnsItsOwnPermissionsAndNobodyElses(t *testing.T) {
 		}
 	}
 }
+
+func TestARequestWhoseChannelIsRefusedChangesNothing(t *testing.T) {
+	n := start(t, settings(t, 1))
+	ready(t, n)
+	const message = `{"routing_key":"q","properties":{},"payload":"x","payload_encoding":"string"}`
+	talk(t, n, []exchange{
+		{"PUT", "/api/queues/%2F/q", `{}`, 201, ""},
+		{"PUT", "/api/user-limits/guest/max-channels", `{"value":0}`, 204, ""},
+		{"PUT", "/api/queues/%2F/new", `{}`, 403, "channel"},
+		{"DELETE", "/api/queues/%2F/q", "", 403, "channel"},
+		{"DELETE", "/api/queues/%2F/none", "", 403, "channel"},
+		{"POST", "/api/exchanges/%2F/amq.default/publish", message, 403, "channel"},
+		{"DELETE", "/api/user-limits/guest/max-channels", "", 204, ""},
+		{"PUT", "/api/queues/%2F/new", `{}`, 201, ""},
+		{"GET", "/api/queues/%2F/q", "", 200, `"messages":0`},
+	})
+}
