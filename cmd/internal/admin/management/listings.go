@@ -102,7 +102,6 @@ func streamOf(s *core.StreamInfo) *api.Stream {
 func (c *Cluster) queueRow(now time.Time, spans api.Ranges, group uint64, q *detailedQueue) api.Queue {
 	arguments := jsontable.Listed(q.Arguments)
 	kind, _ := arguments["x-queue-type"].(string)
-	depths := rates.Stats(now, spans.Lengths, rates.TotalCounts(0, 0), q.Depths)
 	passed := rates.QueueCounts(&q.Counters)
 	row := api.Queue{
 		QueueBasics: api.QueueBasics{
@@ -123,15 +122,14 @@ func (c *Cluster) queueRow(now time.Time, spans api.Ranges, group uint64, q *det
 			MessagesReady:          uint64(q.Ready),
 			MessagesUnacknowledged: uint64(q.Unacknowledged),
 		},
-		MessagesDetails: rates.RateIn(depths, "messages"), MessagesReadyDetails: rates.RateIn(depths, "messages_ready"),
-		MessagesUnacknowledgedDetails: rates.RateIn(depths, "messages_unacknowledged"),
-		Consumers:                     q.Consumers, Paused: q.Paused, DeadLetters: q.LetterNext, MemoryBytes: q.MemoryBytes,
+		Consumers: q.Consumers, Paused: q.Paused, DeadLetters: q.LetterNext, MemoryBytes: q.MemoryBytes,
 		QueueBytes: api.QueueBytes{
 			MessageBytes: q.ReadyBytes + q.UnacknowledgedBytes, MessageBytesReady: q.ReadyBytes,
 			MessageBytesUnacknowledged: q.UnacknowledgedBytes, MessageBytesPersistent: q.ReadyBytes + q.UnacknowledgedBytes,
 		},
 		SingleActiveConsumerTag: orNull(q.Active), MessageStats: rates.Stats(now, spans.Rates, passed[:], q.Passed),
 	}
+	row.MessagesDetails, row.MessagesReadyDetails, row.MessagesUnacknowledgedDetails = rates.TotalDetails(now, spans.Lengths, q.Depths)
 	row.MessagesPersistent = row.Messages
 	row.ConsumerCapacity = float64(telemetry.ConsumerCapacity(&q.QueueInfo))
 	row.ConsumerUtilisation = row.ConsumerCapacity

@@ -44,7 +44,7 @@ func (c *Cluster) readVhostTotals(r *groups.Replica, x totalsRequest) (rows []to
 		counters core.Counters
 		limits   map[string]int64
 	}
-	var list []counted
+	list := make([]counted, 0, len(x.IDs))
 	if !c.groups.TryView(r.ID, func(m *core.View) {
 		add := func(v core.VhostInfo) {
 			if !x.IDs[v.ID] {
@@ -91,7 +91,9 @@ func (c *Cluster) readVhostTotals(r *groups.Replica, x totalsRequest) (rows []to
 		}
 		row.Depths = c.meter.Trends(now, x.Spans.Lengths, whose, 0, rates.TotalCounts(ready, unacknowledged))
 		row.Passed = c.meter.Trends(now, x.Spans.Rates, whose, rates.AfterTotals, rates.VhostCounts(&sum))
-		row.Churn = c.meter.Trends(now, x.Spans.Rates, whose, rates.AfterVhost, rates.ChurnCounts(&sum))
+		if !x.Each { // a vhost's row has none
+			row.Churn = c.meter.Trends(now, x.Spans.Rates, whose, rates.AfterVhost, rates.ChurnCounts(&sum))
+		}
 		rows = append(rows, row)
 	}
 	return rows, nil
@@ -188,8 +190,11 @@ func (c *Cluster) Totals(vhosts []string, spans api.Ranges) map[string]any {
 
 // Traffic returns the counters of some vhosts. Each replica counts from its own start.
 func (c *Cluster) Traffic(vhosts []string, spans api.Ranges) api.Traffic {
-	sum := c.sumOf(vhosts, api.Ranges{Rates: spans.Rates})
-	return sum.traffic(spans.Rates)
+	sum, now := c.sumOf(vhosts, api.Ranges{Rates: spans.Rates}), time.Now()
+	return api.Traffic{
+		MessageStats: sum.messageStats(now, spans.Rates),
+		ChurnRates:   rates.Stats(now, spans.Rates, rates.ChurnCounts(&core.Counters{}), sum.Churn),
+	}
 }
 
 func (t *totals) messages() (ready, unacknowledged uint64) {
@@ -199,11 +204,6 @@ func (t *totals) messages() (ready, unacknowledged uint64) {
 	return t.Depths[1].Value, t.Depths[2].Value
 }
 
-func (t *totals) traffic(span api.Range) api.Traffic {
-	var none core.Counters
-	now := time.Now()
-	return api.Traffic{
-		MessageStats: rates.Stats(now, span, rates.VhostCounts(&none), t.Passed),
-		ChurnRates:   rates.Stats(now, span, rates.ChurnCounts(&none), t.Churn),
-	}
+func (t *totals) messageStats(now time.Time, span api.Range) map[string]any {
+	return rates.Stats(now, span, rates.VhostCounts(&core.Counters{}), t.Passed)
 }

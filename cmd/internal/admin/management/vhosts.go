@@ -35,15 +35,15 @@ func (c *Cluster) Vhosts() []api.Vhost { return c.VhostsNamed(c.VhostNames()...)
 
 // VhostsNamed returns the rows of those vhosts that exist.
 func (c *Cluster) VhostsNamed(names ...string) []api.Vhost {
-	inside := map[string]totals{}
-	answers := map[string]int{}
+	inside := make(map[string]totals, len(names))
+	answers := make(map[string]int, len(names))
 	for _, x := range c.totalsOf(names, totalsRequest{Each: true}) {
 		sum := inside[x.ID]
 		sum.add(&x)
 		inside[x.ID] = sum
 		answers[x.ID] = answers[x.ID] + 1
 	}
-	rows := []api.Vhost{}
+	rows := make([]api.Vhost, 0, len(names))
 	for _, name := range names {
 		if v, ok := c.accounts.Vhost(name); ok {
 			rows = append(rows, c.vhostRow(v, inside[v.ID], answers[v.ID] == len(v.Groups())))
@@ -71,33 +71,32 @@ func (c *Cluster) vhostRow(v core.RegisteredVhost, held totals, serves bool) api
 		state = "stopped"
 	}
 	ready, unacknowledged := held.messages()
-	depths := rates.Stats(time.Now(), api.Range{}, rates.TotalCounts(0, 0), held.Depths)
-	return api.Vhost{
-		Name:                          v.Name,
-		ID:                            v.ID,
-		Group:                         v.Group,
-		Class:                         string(c.o.Mover.Class(v.Group)),
-		Tracing:                       v.Tracing,
-		VhostMetadata:                 about,
-		Metadata:                      about,
-		ClusterState:                  map[string]string{c.Name(): state},
-		Fragments:                     v.Fragments.Len(),
-		Groups:                        v.Fragments.Groups(),
-		RetainedMessages:              held.Retained,
-		RetainedBytes:                 held.RetainedBytes,
-		StoredBytes:                   held.StoredBytes,
-		Limits:                        held.Limits,
-		Waiting:                       held.Waiting,
-		Restoring:                     restoring,
-		Move:                          relocate.Describe(v),
-		Messages:                      ready + unacknowledged,
-		MessagesReady:                 ready,
-		MessagesUnacknowledged:        unacknowledged,
-		MessagesDetails:               rates.RateIn(depths, "messages"),
-		MessagesReadyDetails:          rates.RateIn(depths, "messages_ready"),
-		MessagesUnacknowledgedDetails: rates.RateIn(depths, "messages_unacknowledged"),
-		MessageStats:                  held.traffic(api.Range{}).MessageStats,
+	now := time.Now()
+	row := api.Vhost{
+		Name:                   v.Name,
+		ID:                     v.ID,
+		Group:                  v.Group,
+		Class:                  string(c.o.Mover.Class(v.Group)),
+		Tracing:                v.Tracing,
+		VhostMetadata:          about,
+		Metadata:               about,
+		ClusterState:           map[string]string{c.Name(): state},
+		Fragments:              v.Fragments.Len(),
+		Groups:                 v.Fragments.Groups(),
+		RetainedMessages:       held.Retained,
+		RetainedBytes:          held.RetainedBytes,
+		StoredBytes:            held.StoredBytes,
+		Limits:                 held.Limits,
+		Waiting:                held.Waiting,
+		Restoring:              restoring,
+		Move:                   relocate.Describe(v),
+		Messages:               ready + unacknowledged,
+		MessagesReady:          ready,
+		MessagesUnacknowledged: unacknowledged,
+		MessageStats:           held.messageStats(now, api.Range{}),
 	}
+	row.MessagesDetails, row.MessagesReadyDetails, row.MessagesUnacknowledgedDetails = rates.TotalDetails(now, api.Range{}, held.Depths)
+	return row
 }
 
 // descriptionBytesMax limits a vhost's description.

@@ -28,6 +28,8 @@ func (m *Meter) stats(now time.Time, span api.Range, whose []Subject, from int, 
 	return Stats(now, span, counts, m.Trends(now, span, whose, from, counts))
 }
 
+func rateIn(stats map[string]any, name string) api.Rate { return stats[name+"_details"].(api.Rate) }
+
 func TestTrendsOfSeveralGroupsAddUpAtTheTimesThatAllHave(t *testing.T) {
 	sampled := func(value uint64, times ...int64) []Trend {
 		x := Trend{Value: value, Rate: float64(value)}
@@ -52,7 +54,7 @@ func TestTheFirstRequestHasRatesAndSamples(t *testing.T) {
 		*got.AverageRate != 10 || *got.Average != 300 {
 		t.Errorf("got %+v", got)
 	}
-	if got := RateIn(m.stats(time.Unix(1062, 0), span, []Subject{q}, 0, []Count{{Name: "n", Value: 5}}), "n"); got.Rate != 0 {
+	if got := rateIn(m.stats(time.Unix(1062, 0), span, []Subject{q}, 0, []Count{{Name: "n", Value: 5}}), "n"); got.Rate != 0 {
 		t.Errorf("a counter that began anew has the rate %v", got.Rate)
 	}
 	now := int64(1_065_000)
@@ -125,7 +127,7 @@ func TestASteadyRateHasSteadySamplesHoweverThePassesFall(t *testing.T) {
 		}
 		m.Begin(now + 6_000) // a pass that has not reached the queue yet
 		span := api.Range{Age: 10 * time.Minute, Interval: 5 * time.Second}
-		samples := RateIn(m.stats(time.UnixMilli(now+7_000), span, []Subject{q}, 0, []Count{{Name: "n"}}), "n").Samples
+		samples := rateIn(m.stats(time.UnixMilli(now+7_000), span, []Subject{q}, 0, []Count{{Name: "n"}}), "n").Samples
 		if len(samples) < 15 || slices.ContainsFunc(samples, func(s api.Sample) bool { return s.Sample != uint64(s.Timestamp) }) {
 			t.Fatalf("seed %d: a counter of milliseconds has the samples %v", seed, samples)
 		}

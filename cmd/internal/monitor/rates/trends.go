@@ -56,22 +56,28 @@ func AddTrends(sum, other []Trend) []Trend {
 func Stats(now time.Time, span api.Range, counts []Count, trends []Trend) map[string]any {
 	out := make(map[string]any, 2*len(counts))
 	for i, c := range counts {
-		var t Trend
-		if i < len(trends) {
-			t = trends[i]
-		}
-		if span.Interval > 0 && len(t.Samples) == 0 { // no interval has ended yet, and tools read the first sample
-			t.Samples = []api.Sample{{Sample: t.Value, Timestamp: now.UnixMilli()}}
-		}
+		t := trendAt(trends, i)
 		if !c.Gauge {
 			out[c.Name] = t.Value
 		}
-		out[c.Name+"_details"] = t.details()
+		out[c.Name+"_details"] = t.details(now, span)
 	}
 	return out
 }
 
-func (t Trend) details() api.Rate {
+// trendAt returns the trend with an index, or the zero value if it is missing.
+func trendAt(trends []Trend, i int) Trend {
+	if i < len(trends) {
+		return trends[i]
+	}
+	return Trend{}
+}
+
+// details returns the rate and the samples as RabbitMQ lists them.
+func (t Trend) details(now time.Time, span api.Range) api.Rate {
+	if span.Interval > 0 && len(t.Samples) == 0 { // no interval has ended yet, and tools read the first sample
+		t.Samples = []api.Sample{{Sample: t.Value, Timestamp: now.UnixMilli()}}
+	}
 	rate := api.Rate{Rate: t.Rate, Samples: t.Samples}
 	n := len(t.Samples)
 	if n == 0 {
@@ -89,8 +95,7 @@ func (t Trend) details() api.Rate {
 	return rate
 }
 
-// RateIn returns the rate of the named counter from statistics in RabbitMQ's form.
-func RateIn(stats map[string]any, name string) api.Rate {
-	rate, _ := stats[name+"_details"].(api.Rate)
-	return rate
+// TotalDetails returns the details of the trends of TotalCounts.
+func TotalDetails(now time.Time, span api.Range, trends []Trend) (all, ready, unacknowledged api.Rate) {
+	return trendAt(trends, 0).details(now, span), trendAt(trends, 1).details(now, span), trendAt(trends, 2).details(now, span)
 }
