@@ -3,6 +3,7 @@ package vhosts
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
@@ -27,6 +28,17 @@ type reconciler struct {
 	formed func() bool
 	seen   map[string]bool // the commands that were missing at the previous check
 	seenAt time.Time
+	agreed inputs // of the last plan that was empty
+}
+
+// inputs identifies all that a plan depends on.
+type inputs struct {
+	system uint64 // the fingerprint of the system group
+	held   map[uint64][]core.HeldVhost
+}
+
+func (a inputs) equal(b inputs) bool {
+	return a.system == b.system && maps.EqualFunc(a.held, b.held, slices.Equal)
 }
 
 // Task returns the task that finishes interrupted creations and deletions of vhosts. formed reports
@@ -50,9 +62,7 @@ func (r *reconciler) step(ctx context.Context) error {
 		return nil
 	}
 	held := HeldByGroup(r.groups)
-	var known []core.RegisteredVhost
-	r.groups.View(groups.System, func(m *core.View) { known = m.RegisteredVhosts() })
-	plan := Plan(groups.System, known, held)
+	plan := r.plan(held)
 	commands := map[uint64][]byte{}
 	r.seen = make(map[string]bool, len(plan))
 	for _, step := range plan[:min(len(plan), stepsLimit)] {
@@ -69,6 +79,25 @@ func (r *reconciler) step(ctx context.Context) error {
 		}
 	}
 	return task.AgainIf(len(plan) > 0 || len(held) < len(r.groups.Data()))
+}
+
+// plan returns the missing commands. Any message causes a check, so it plans again only if the inputs have changed.
+func (r *reconciler) plan(held map[uint64][]core.HeldVhost) []Step {
+	now := inputs{held: held}
+	var known []core.RegisteredVhost
+	r.groups.View(groups.System, func(m *core.View) {
+		if now.system = m.Fingerprint(); !now.equal(r.agreed) {
+			known = m.RegisteredVhosts()
+		}
+	})
+	if now.equal(r.agreed) {
+		return nil
+	}
+	plan := Plan(groups.System, known, held)
+	if len(plan) == 0 {
+		r.agreed = now
+	}
+	return plan
 }
 
 // HeldByGroup returns the vhosts of the data groups that are up to date: this node is registered in
