@@ -95,8 +95,11 @@ func (v *vhost) appendIgnored(list []IgnoredArgument) []IgnoredArgument {
 		list = append(list, IgnoredArgument{v.Name, v.named("exchange", x.Name), settings.ArgumentAlternate, why})
 	}
 	for i := range builtinExchanges {
+		if builtinExchanges[i].Writer != WrittenByBroker { // saves most lookups, in every vhost
+			continue
+		}
 		x := v.exchange[builtinExchanges[i].Name]
-		if x == nil || !v.sealed(x.Name) {
+		if x == nil {
 			continue
 		}
 		for _, b := range fitting(x.to, list) {
