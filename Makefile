@@ -341,7 +341,8 @@ NEEDS_sidecar := ip:iproute2 nft:nftables
 NEEDS_cost := valgrind:valgrind
 NEEDS_all := etcd:etcd-server haproxy:haproxy strace:strace promtool:prometheus openssl:openssl
 NEEDS_pika := python3:python3 ensurepip:python3-venv
-NEEDS_bench := haproxy:haproxy ip:iproute2 nft:nftables setpriv:util-linux etcd:etcd-server strace:strace $(NEEDS_pika)
+NEEDS_ldap := /usr/sbin/slapd:slapd ldapmodify:ldap-utils
+NEEDS_bench := haproxy:haproxy ip:iproute2 nft:nftables setpriv:util-linux etcd:etcd-server strace:strace $(NEEDS_pika) $(NEEDS_ldap)
 NEEDS_differential := /usr/lib/rabbitmq:rabbitmq-server
 NEEDS_mosquitto := /usr/sbin/mosquitto:mosquitto
 NEEDS_mosquitto-clients := mosquitto_pub:mosquitto-clients
@@ -349,7 +350,6 @@ NEEDS_amqplib := node:nodejs npm:npm
 NEEDS_lint := $(NEEDS_pika) $(NEEDS_amqplib)
 NEEDS_rhea := $(NEEDS_amqplib)
 NEEDS_page := chromium:chromium $(NEEDS_amqplib)
-NEEDS_ldap := /usr/sbin/slapd:slapd ldapmodify:ldap-utils
 NEEDS_samba := ip:iproute2 /usr/sbin/samba:samba /usr/share/samba/setup/provision.ldif:samba-ad-provision \
   /usr/lib/*/samba/ldb/samba_dsdb.so:samba-dsdb-modules /usr/lib/*/samba/vfs/acl_xattr.so:samba-vfs-modules
 NEEDS_aiopika := $(NEEDS_pika)

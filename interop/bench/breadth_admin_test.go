@@ -25,6 +25,13 @@ func (x *trial) get(name, path string, times int) {
 	x.repeat(name, amount(times), func(int) { x.call(http.MethodGet, path, nil) })
 }
 
+// idle times the periodic tasks, several of which visit every vhost.
+func (x *trial) idle(name string) {
+	if *measuring {
+		x.repeat(ofAll+name, 10, func(int) { time.Sleep(time.Second) })
+	}
+}
+
 // timeObjects times requests beside many classic queues, exchanges, bindings, consumers and connections.
 func timeObjects(x *trial, size int) {
 	const queuesOfAClient = 5
@@ -105,6 +112,7 @@ func timeTenants(x *trial, size int) {
 	x.get("show a user", "users/"+tenant(7), 300)
 	x.get(ofAll+"list the vhosts", "vhosts", 10)
 	x.get(ofAll+"show the overview", "overview", 30)
+	x.idle("idle for a second")
 	added := amount(100)
 	x.repeat("add a vhost", added, func(i int) { x.call(http.MethodPut, "vhosts/"+tenant(n+i), object{}) })
 	x.repeat("add a user with a hash", added, func(i int) { x.call(http.MethodPut, "users/"+tenant(n+i), user(tenant(n+i))) })

@@ -9,6 +9,7 @@ import (
 
 var messageFeatures = []feature{
 	{"backlog", timeBacklog}, {"routing", timeRouting}, {"requests", timeRequests}, {"stream", timeStream}, {"shovel", timeShovel},
+	{"federation", timeFederation},
 }
 
 const breadthWindow = 300 // the unconfirmed publishes, and the prefetch
@@ -40,8 +41,7 @@ func (x *trial) fill(ch *amqp.Channel, queue string, count int) {
 	x.publish(ch, "", count, func(int) string { return queue })
 }
 
-func (x *trial) confirming() *amqp.Channel {
-	ch := x.channel()
+func (x *trial) confirming(ch *amqp.Channel) *amqp.Channel {
 	must(x.T, ch.Confirm(false))
 	return ch
 }
@@ -60,7 +60,7 @@ func (x *trial) take(queue string, count int, arguments amqp.Table, settle func(
 func acknowledge(d amqp.Delivery) error { return d.Ack(false) }
 
 func timeBacklog(x *trial, size int) {
-	n, ch := amount(7000)*size, x.confirming()
+	n, ch := amount(7000)*size, x.confirming(x.channel())
 	x.declare(ch, "dead", quorum)
 	x.declare(ch, "q", amqp.Table{"x-queue-type": "quorum", "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
 	x.step("publish", n, func() { x.fill(ch, "q", n) })
@@ -85,7 +85,7 @@ func timeBacklog(x *trial, size int) {
 }
 
 func timeRouting(x *trial, size int) {
-	bindings, messages, ch := amount(300)*size, amount(7000), x.confirming()
+	bindings, messages, ch := amount(300)*size, amount(7000), x.confirming(x.channel())
 	x.declare(ch, "q", quorum)
 	x.repeat("bind", bindings, func(i int) { must(x.T, ch.QueueBind("q", fmt.Sprintf("*.%d.#", i), "amq.topic", false, nil)) })
 	x.step("route by topic", messages, func() {
@@ -93,6 +93,8 @@ func timeRouting(x *trial, size int) {
 	})
 	x.take("q", messages, nil, acknowledge)
 }
+
+const directReplyStep = "request with direct reply-to"
 
 // timeRequests times direct reply-to through a classic queue, as clients use it.
 func timeRequests(x *trial, size int) {
@@ -106,7 +108,7 @@ func timeRequests(x *trial, size int) {
 		clients = append(clients, x.channel())
 		replies = append(replies, x.consume(clients[i], replyTo, true, nil))
 	}
-	x.repeat("request with direct reply-to", amount(1300), func(i int) {
+	x.repeat(directReplyStep, amount(1300), func(i int) {
 		must(x.T, clients[i%len(clients)].Publish("", "q", false, false, amqp.Publishing{ReplyTo: replyTo}))
 		must(x.T, server.Publish("", x.next(requests).ReplyTo, false, false, amqp.Publishing{}))
 		x.next(replies[i%len(clients)])
@@ -114,7 +116,7 @@ func timeRequests(x *trial, size int) {
 }
 
 func timeStream(x *trial, size int) {
-	n, ch := amount(13_000)*size, x.confirming()
+	n, ch := amount(13_000)*size, x.confirming(x.channel())
 	x.declare(ch, "s", amqp.Table{"x-queue-type": "stream"})
 	x.step("append to a stream", n, func() { x.fill(ch, "s", n) })
 	x.step("replay a stream with a position", n, func() {
@@ -123,7 +125,7 @@ func timeStream(x *trial, size int) {
 }
 
 func timeShovel(x *trial, size int) {
-	n, ch := amount(3000)*size, x.confirming()
+	n, ch := amount(3000)*size, x.confirming(x.channel())
 	x.declare(ch, "from", quorum)
 	x.declare(ch, "to", quorum)
 	x.fill(ch, "from", n)
@@ -133,4 +135,22 @@ func timeShovel(x *trial, size int) {
 		x.take("to", n, nil, acknowledge)
 	})
 	x.call(http.MethodDelete, path, nil)
+}
+
+func timeFederation(x *trial, size int) {
+	n, ch, upstream := amount(2300)*size, x.channel(), x.vhost+"-upstream"
+	x.addVhost(upstream)
+	x.declare(ch, "q", quorum)
+	must(x.T, ch.QueueBind("q", "k", "amq.direct", false, nil))
+	path := "parameters/federation-upstream/" + x.vhost + "/u"
+	x.call(http.MethodPut, path, object{"value": object{"uri": "amqp:///" + upstream, "queue-type": "quorum"}})
+	x.created = append(x.created, path)
+	x.call(http.MethodPut, "policies/"+x.vhost+"/p", object{"pattern": "^amq.direct$", "definition": object{"federation-upstream": "u"}})
+	probe := object{"routing_key": "k", "properties": object{}, "payload": "", "payload_encoding": "string"}
+	x.awaitAnswer(http.MethodPost, "exchanges/"+upstream+"/amq.direct/publish", probe, `"routed":true`)
+	source := x.confirming(x.channelAt(x.url+upstream, nil))
+	x.step("publish, federate and consume", n, func() {
+		x.publish(source, "amq.direct", n, func(int) string { return "k" })
+		x.take("q", n+1, nil, acknowledge)
+	})
 }

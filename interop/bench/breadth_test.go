@@ -2,6 +2,8 @@ package bench
 
 import (
 	"bytes"
+	"cmp"
+	"crypto/tls"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -25,6 +27,9 @@ const (
 	breadthGrowthGoal = 1.5
 )
 
+// breadthRatioGoals has the rows with another goal than breadthRatioGoal.
+var breadthRatioGoals = map[string]float64{directReplyStep: 0.7}
+
 // feature is a group of steps that share their state. size is 1 for the usual amount of that state, and 10 for ten times that.
 type feature struct {
 	name string
@@ -33,30 +38,43 @@ type feature struct {
 
 // topology starts Understudy and RabbitMQ in the same shape.
 type topology struct {
-	name     string
-	nodes    int
-	sidecar  bool
-	features []feature
+	name      string
+	nodes     int
+	sidecar   bool
+	entrances bool // the brokers also offer TLS, WebSocket, OAuth 2 and LDAP
+	unmatched bool // RabbitMQ lacks the features
+	features  []feature
 }
 
 var topologies = []topology{
 	{name: "one node", nodes: 1, features: slices.Concat(adminFeatures, messageFeatures)},
 	{name: "three nodes", nodes: 3, features: messageFeatures},
 	{name: "a sidecar", nodes: 1, sidecar: true, features: messageFeatures},
+	{name: "other entrances", nodes: 1, entrances: true, features: entranceFeatures},
+	{name: "own features", nodes: 1, unmatched: true, features: ownFeatures},
 }
 
 // contestant is a running broker.
 type contestant struct {
 	url, admin string // of AMQP without a vhost, and of the HTTP API
 	pids       []int
+	entrances  *entrances // nil unless the topology has them
 }
 
-func (d topology) startOurs(t *testing.T) contestant {
-	c := ours(t, d.nodes)
+func (d topology) startOurs(t *testing.T) (b contestant) {
+	o := harness.Options{Nodes: d.nodes, Direct: true}
+	if d.entrances {
+		b.entrances = newEntrances(t)
+		o.Args = b.entrances.arguments()
+	}
+	c := harness.Start(t, o)
 	first := c.Node(1)
-	b := contestant{url: first.URL(), admin: "http://" + first.Admin}
+	b.url, b.admin = first.URL(), "http://"+first.Admin
 	for _, n := range c.Running() {
 		b.pids = append(b.pids, n.Pid())
+	}
+	if d.entrances {
+		b.entrances.setRules(t, first)
 	}
 	if d.sidecar {
 		s := harness.StartSidecar(t, first.AMQP)
@@ -66,8 +84,13 @@ func (d topology) startOurs(t *testing.T) contestant {
 }
 
 func (d topology) startRabbitMQ(t *testing.T) (b contestant) {
-	for _, r := range slices.Backward(harness.StartRabbitMQs(t, d.nodes, "rabbitmq_shovel")) {
-		b = contestant{url: r.URL, admin: r.Admin, pids: append(b.pids, r.Pid())}
+	configs, plugins := make([]string, d.nodes), []string{"rabbitmq_shovel", "rabbitmq_federation"}
+	if d.entrances {
+		b.entrances = newEntrances(t)
+		configs[0], plugins = b.entrances.rabbitMQConfig(t)
+	}
+	for _, r := range slices.Backward(harness.StartConfiguredRabbitMQs(t, configs, plugins...)) {
+		b.url, b.admin, b.pids = r.URL, r.Admin, append(b.pids, r.Pid())
 	}
 	return b
 }
@@ -81,10 +104,20 @@ func TestBreadth(t *testing.T) {
 		return
 	}
 	for _, d := range topologies {
+		d.features = slices.DeleteFunc(slices.Clone(d.features), func(f feature) bool {
+			return *features != "" && !slices.Contains(strings.Split(*features, ","), f.name)
+		})
+		if len(d.features) == 0 {
+			continue
+		}
 		t.Run(d.name, func(t *testing.T) {
 			us := d.measure(t, "ours", d.startOurs)
-			if *measuring && *withRabbit {
-				reportBreadth(t, us, d.measure(t, "RabbitMQ", d.startRabbitMQ))
+			var them []timing
+			if *measuring && *withRabbit && !d.unmatched {
+				them = d.measure(t, "RabbitMQ", d.startRabbitMQ)
+			}
+			if *measuring && !t.Failed() {
+				reportBreadth(t, us, them)
 			}
 		})
 	}
@@ -105,9 +138,6 @@ func (d topology) measure(t *testing.T, name string, start func(*testing.T) cont
 	t.Run(name, func(t *testing.T) {
 		b := start(t)
 		for _, f := range d.features {
-			if *features != "" && !slices.Contains(strings.Split(*features, ","), f.name) {
-				continue
-			}
 			for _, size := range sizes {
 				x := &trial{T: t, contestant: b, vhost: fmt.Sprint(f.name, size), timings: &timings}
 				x.addVhost(x.vhost)
@@ -119,19 +149,19 @@ func (d topology) measure(t *testing.T, name string, start func(*testing.T) cont
 	return timings
 }
 
+// reportBreadth prints and judges the timings. them is nil if RabbitMQ has not run.
 func reportBreadth(t *testing.T, us, them []timing) {
-	if t.Failed() {
-		return
-	}
 	table := "| Operation | Ours, µs | RabbitMQ, µs | Ratio | Ratio at 10x | Our growth |\n|---|---|---|---|---|---|\n"
 	for i, x := range us {
-		ratio := func(size int) float64 { return float64(x.cpu[size]) / float64(them[i].cpu[size]) }
-		growth := float64(x.cpu[1]) / float64(x.cpu[0])
-		table += fmt.Sprintf("| %s | %.1f | %.1f | %.2f | %.2f | %.1f |\n",
-			x.step, x.cpu[0].Seconds()*1e6, them[i].cpu[0].Seconds()*1e6, ratio(0), ratio(1), growth)
-		if max(ratio(0), ratio(1)) > breadthRatioGoal {
-			t.Errorf("%s: the goal is a ratio of at most %v", x.step, breadthRatioGoal)
+		comparison, growth := "| |", float64(x.cpu[1])/float64(x.cpu[0])
+		if them != nil {
+			ratio := func(size int) float64 { return float64(x.cpu[size]) / float64(them[i].cpu[size]) }
+			comparison = fmt.Sprintf("%.1f | %.2f | %.2f", them[i].cpu[0].Seconds()*1e6, ratio(0), ratio(1))
+			if goal := cmp.Or(breadthRatioGoals[x.step], breadthRatioGoal); max(ratio(0), ratio(1)) > goal {
+				t.Errorf("%s: the goal is a ratio of at most %v", x.step, goal)
+			}
 		}
+		table += fmt.Sprintf("| %s | %.1f | %s | %.1f |\n", x.step, x.cpu[0].Seconds()*1e6, comparison, growth)
 		if growth > breadthGrowthGoal && !strings.HasPrefix(x.step, ofAll) {
 			t.Errorf("%s: the goal is a growth of at most %v", x.step, breadthGrowthGoal)
 		}
@@ -230,14 +260,25 @@ func (x *trial) call(method, path string, body object) []byte {
 	return answer
 }
 
+// awaitAnswer repeats a request until its answer contains a text.
+func (x *trial) awaitAnswer(method, path string, body object, text string) {
+	for end := time.Now().Add(harness.Timeout); !bytes.Contains(x.call(method, path, body), []byte(text)); time.Sleep(time.Second / 4) {
+		if time.Now().After(end) {
+			x.Fatalf("the answer to %s %s still lacks %s", method, path, text)
+		}
+	}
+}
+
 func (x *trial) addVhost(name string) {
 	x.call(http.MethodPut, "vhosts/"+name, object{})
 	x.created = append(x.created, "vhosts/"+name)
 }
 
 // channel opens a connection with one channel, which stays until the end of the trial.
-func (x *trial) channel() *amqp.Channel {
-	c, err := amqp.Dial(x.url + x.vhost)
+func (x *trial) channel() *amqp.Channel { return x.channelAt(x.url+x.vhost, nil) }
+
+func (x *trial) channelAt(url string, security *tls.Config) *amqp.Channel {
+	c, err := amqp.DialTLS(url, security)
 	must(x.T, err)
 	x.connections = append(x.connections, c)
 	ch, err := c.Channel()

@@ -51,6 +51,7 @@ type mqttSession struct {
 	clean          bool   // the session replaces an earlier one
 	bestEffort     bool   // open subscribes, and the client publishes, at QoS 0 instead of 1
 	will           string // the topic of a will; empty for none
+	webSocket      bool
 }
 
 // mqttClient is a minimal client, which leaves most of the host's CPU to the broker. Like the
@@ -92,6 +93,9 @@ func (s mqttSession) connect(address string) (*mqttClient, error) {
 		receiveMaximum  = 33
 	)
 	conn, err := dialSpread(address)
+	if err == nil && s.webSocket {
+		conn, err = harness.UpgradeToWebSocket(conn)
+	}
 	if err != nil {
 		return nil, err
 	}

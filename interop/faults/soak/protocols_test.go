@@ -12,13 +12,10 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/url"
 	"strings"
 
 	amqp10 "github.com/Azure/go-amqp"
 	"github.com/eclipse/paho.golang/packets"
-	"github.com/gobwas/ws"
-	"github.com/gobwas/ws/wsutil"
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/internal/stomptest"
@@ -266,29 +263,4 @@ func publishHTTP(ctx context.Context, conn net.Conn, queue string) (sendFunc, er
 		}
 		return nil
 	}, nil
-}
-
-// webSocket carries a stream of bytes in binary messages.
-type webSocket struct {
-	net.Conn
-	unread []byte
-}
-
-func upgrade(conn net.Conn) (net.Conn, error) {
-	dialer := ws.Dialer{Protocols: []string{"mqtt", "v12.stomp"}}
-	_, _, err := dialer.Upgrade(conn, &url.URL{Host: conn.RemoteAddr().String(), Path: "/ws"})
-	return &webSocket{Conn: conn}, err
-}
-
-func (w *webSocket) Write(p []byte) (int, error) { return len(p), wsutil.WriteClientBinary(w.Conn, p) }
-
-func (w *webSocket) Read(p []byte) (n int, err error) {
-	for len(w.unread) == 0 {
-		if w.unread, _, err = wsutil.ReadServerData(w.Conn); err != nil {
-			return 0, err
-		}
-	}
-	n = copy(p, w.unread)
-	w.unread = w.unread[n:]
-	return n, nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/internal/testing/checker"
+	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
 const (
@@ -176,7 +177,7 @@ func connect[F sendFunc | receiveFunc](ctx context.Context, f *flow, r role[F], 
 	err = guarded(func() (err error) {
 		conn := net.Conn(tls.Client(socket, f.tls))
 		if strings.HasPrefix(r.listener, "web-") {
-			if conn, err = upgrade(conn); err != nil {
+			if conn, err = harness.UpgradeToWebSocket(conn); err != nil {
 				return err
 			}
 		}

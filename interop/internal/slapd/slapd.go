@@ -27,7 +27,7 @@ const (
 // Server is Debian's OpenLDAP server with its own files and loopback ports. It ends with the test.
 type Server struct {
 	URL, LDAPS   string // URL also offers StartTLS
-	CA           string // a PEM file
+	CA, Key      string // PEM files: the certificate for 127.0.0.1, which is its own CA, and its key
 	PasswordFile string // holds the password of BindDN
 
 	t   testing.TB
@@ -89,7 +89,7 @@ func Start(t testing.TB, entries ...string) *Server {
 	addresses := loopback.Addresses(t, 2)
 	s := &Server{
 		URL: "ldap://" + addresses[0], LDAPS: "ldaps://" + addresses[1], t: t, dir: dir,
-		CA: filepath.Join(dir, "cert.pem"), PasswordFile: filepath.Join(dir, "password"),
+		CA: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem"), PasswordFile: filepath.Join(dir, "password"),
 	}
 	for name, text := range map[string]string{"slapd.conf": strings.ReplaceAll(conf, "DIR", dir), "password": BindPassword + "\n"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
