@@ -184,20 +184,17 @@ func setRules() *cobra.Command {
 
 func showRules() *cobra.Command {
 	return rulesVerb("show oauth2|ldap", "Print the OAuth 2 or LDAP login rules, without their secrets",
-		1, func(c *client, _ string, args []string) error {
-			var all []api.GlobalParameter
-			if err := c.Fetch("/api/global-parameters", &all); err != nil {
+		1, func(c *client, path string, args []string) error {
+			var p api.GlobalParameter
+			if err := c.Fetch(path, &p); errors.As(err, new(api.NotFound)) {
+				return fmt.Errorf("%s is not configured: see understudy auth set --help", args[0])
+			} else if err != nil {
 				return err
 			}
-			for _, p := range all {
-				if p.Name == args[0] {
-					var text bytes.Buffer
-					_ = json.Indent(&text, p.Value, "", "  ") // the value is known to be valid JSON
-					_, err := fmt.Fprintln(c.out, text.String())
-					return err
-				}
-			}
-			return fmt.Errorf("%s is not configured: see understudy auth set --help", args[0])
+			var text bytes.Buffer
+			_ = json.Indent(&text, p.Value, "", "  ") // the value is known to be valid JSON
+			_, err := fmt.Fprintln(c.out, text.String())
+			return err
 		})
 }
 

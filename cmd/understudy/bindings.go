@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/url"
@@ -49,11 +50,11 @@ func bindingVerb(name, short string, run func(c *client, path string, b api.NewB
 			if len(args) == 3 {
 				b.RoutingKey = args[2]
 			}
-			kind := "/q/"
+			kind := "q"
 			if toExchange {
-				kind = "/e/"
+				kind = "e"
 			}
-			return run(c, "/api/bindings/"+url.PathEscape(vhost)+"/e/"+url.PathEscape(args[0])+kind+url.PathEscape(args[1]), b)
+			return run(c, bindingsPath(vhost, args[0], kind, args[1]), b)
 		})
 	cmd.Example = "  understudy bindings " + safetext.ShellWord(name) + " orders invoices 'order.*'"
 	cmd.Flags().BoolVar(&toExchange, "to-exchange", false, "DESTINATION is an exchange, not a queue")
@@ -62,8 +63,23 @@ func bindingVerb(name, short string, run func(c *client, path string, b api.NewB
 }
 
 func showBindings(c *client, vhost string, args []string) error {
-	return showAll(c, exchangePath(vhost, args[0])+"/bindings/source", fmt.Sprintf("binding from %q to %q", args[0], args[1]),
-		func(b binding) bool { return b.Destination == args[1] })
+	var all []json.RawMessage
+	for _, kind := range []string{"e", "q"} {
+		var some []json.RawMessage
+		if err := c.Fetch(bindingsPath(vhost, args[0], kind, args[1]), &some); err != nil && !errors.As(err, new(api.NotFound)) {
+			return err
+		}
+		all = append(all, some...)
+	}
+	if len(all) == 0 {
+		return notListed(fmt.Sprintf("binding from %q to %q", args[0], args[1]))
+	}
+	return c.printObject([]byte(compact(all)))
+}
+
+// bindingsPath returns the API path of the bindings from an exchange to a queue (kind "q") or to an exchange ("e").
+func bindingsPath(vhost, source, kind, destination string) string {
+	return "/api/bindings/" + url.PathEscape(vhost) + "/e/" + url.PathEscape(source) + "/" + kind + "/" + url.PathEscape(destination)
 }
 
 func addBinding(c *client, path string, b api.NewBinding) error {

@@ -2,9 +2,9 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/url"
-	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -59,23 +59,34 @@ func clientName(x api.Connection) string {
 	return cmp.Or(x.UserProvidedName, x.ContainerID, x.ClientID)
 }
 
-// clientNames returns a function from a connection to the table cell with its client's name. The
-// first call queries the node. If that fails the cells are "?", and the listing is still printed.
-func (c *client) clientNames() func(connection string) string {
-	names := sync.OnceValues(func() (map[string]string, error) {
-		var all []api.Connection
-		err := c.Fetch("/api/connections?columns=name,user_provided_name,container_id,client_id", &all)
-		names := make(map[string]string, len(all))
-		for _, x := range all {
-			names[x.Name] = clientName(x)
-		}
-		return names, err
-	})
+// clientLookups is the number of connections that a command about one object looks up singly, before it lists all.
+const clientLookups = 20
+
+// clientNames returns a function from a connection to the table cell with its client's name. It looks up the first lookups
+// connections singly, and then lists all. If a request fails the cells are "?", and the listing is still printed.
+func (c *client) clientNames(lookups int) func(connection string) string {
+	const columns = "?columns=name,user_provided_name,container_id,client_id"
+	names, listed := map[string]string{}, false
+	var err error
 	return func(connection string) string {
-		all, err := names()
+		switch _, known := names[connection]; {
+		case known || listed || err != nil || connection == "":
+		case len(names) < lookups:
+			var x api.Connection
+			if err = c.Fetch(connectionPath(connection)+columns, &x); errors.As(err, new(api.NotFound)) {
+				err = nil
+			}
+			names[connection] = clientName(x)
+		default:
+			listed = true
+			err = eachListed(c, "/api/connections"+columns, func(x api.Connection, _ []byte) error {
+				names[x.Name] = clientName(x)
+				return nil
+			})
+		}
 		if err != nil {
 			return "?"
 		}
-		return orDash(all[connection])
+		return orDash(names[connection])
 	}
 }

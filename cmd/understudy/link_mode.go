@@ -78,11 +78,7 @@ func (c *client) setMode(mode string, keys map[string]any) error {
 }
 
 func (c *client) listModes() error {
-	var modes []api.VhostMode
-	if printed, err := c.get(modesPath, &modes); err != nil || printed {
-		return err
-	}
-	return table(c.out, []string{"VHOST", "MODE", "IN FORCE", "ON LOSS", "POLICY", "WAITS FOR"}, rowsOf(modes, func(m api.VhostMode) []any {
+	return list(c, modesPath, []string{"VHOST", "MODE", "IN FORCE", "ON LOSS", "POLICY", "WAITS FOR"}, func(m api.VhostMode) []any {
 		return []any{m.Vhost, m.Mode, m.InForce, m.OnLoss, m.Policy, m.Standby}
-	}))
+	})
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/url"
@@ -21,64 +20,93 @@ func listVerb[T any](short, path string, titles []string, row func(T) []any) *co
 // clientListVerb returns a list subcommand whose rows can show the name that a connection's client
 // gave itself.
 func clientListVerb[T any](short, path string, titles []string, row func(T, func(string) string) []any) *cobra.Command {
-	var vhost string
-	cmd := verb("list", short, cobra.NoArgs, func(c *client, _ []string) error {
-		where, clientOf := path, c.clientNames()
+	return vhostListVerb(short, func(c *client, vhost string) error {
+		where, lookups := path, 0
 		if vhost != "" {
-			where += "/" + url.PathEscape(vhost)
+			where, lookups = path+"/"+url.PathEscape(vhost), clientLookups
 		}
+		clientOf := c.clientNames(lookups)
 		return list(c, where, titles, func(item T) []any { return row(item, clientOf) })
 	})
-	cmd.Flags().StringVar(&vhost, "vhost", "", "list only this vhost")
-	return cmd
 }
 
-// filteredListVerb returns a list subcommand for an API path that cannot select a vhost. It applies
-// --vhost itself, to the first column of each row.
-func filteredListVerb[T any](short, path string, titles []string, row func(T) []any) *cobra.Command {
-	var vhost string
-	cmd := verb("list", short, cobra.NoArgs, func(c *client, _ []string) error {
+// grantListVerb returns a list subcommand for a kind of permissions, which the API lists below their vhost.
+func grantListVerb[T any](short, kind string, titles []string, row func(T) []any) *cobra.Command {
+	return vhostListVerb(short, func(c *client, vhost string) error {
 		if vhost == "" {
-			return list(c, path, titles, row)
+			return list(c, "/api/"+kind, titles, row)
 		}
-		if _, err := c.Get(adminclient.VhostPath(vhost)); err != nil {
-			return err
-		}
-		return listWhere(c, path, titles, row, func(item T) bool { return row(item)[0] == vhost })
+		return list(c, adminclient.VhostPath(vhost)+"/"+kind, titles, row)
 	})
+}
+
+// vhostListVerb returns a list subcommand with the flag --vhost, which is empty for all vhosts.
+func vhostListVerb(short string, run func(c *client, vhost string) error) *cobra.Command {
+	var vhost string
+	cmd := verb("list", short, cobra.NoArgs, func(c *client, _ []string) error { return run(c, vhost) })
 	cmd.Flags().StringVar(&vhost, "vhost", "", "list only this vhost")
 	return cmd
 }
 
-// listWhere prints the items at path for which keep returns true, as a table or as JSON.
-func listWhere[T any](c *client, path string, titles []string, row func(T) []any, keep func(T) bool) error {
-	var all []json.RawMessage
-	if err := c.Fetch(path, &all); err != nil {
-		return err
-	}
-	kept, rows := []json.RawMessage{}, [][]any{}
-	for _, raw := range all {
+// eachListed calls visit with each item at an API path as it arrives, and with its JSON, which is valid only during the call.
+func eachListed[T any](c *client, path string, visit func(item T, text []byte) error) error {
+	return c.List(path, func(text []byte) error {
 		var item T
-		if err := c.Decode(raw, &item); err != nil {
+		if err := c.Decode(text, &item); err != nil {
 			return err
 		}
-		if keep(item) {
-			kept = append(kept, raw)
-			rows = append(rows, row(item))
-		}
-	}
-	if c.json {
-		return json.NewEncoder(c.out).Encode(kept)
-	}
-	return table(c.out, titles, rows)
+		return visit(item, text)
+	})
 }
 
+// list prints the items at an API path. It keeps only one page of JSON in memory, or else only the table's text, since a column
+// is as wide as its widest cell. It calls row only for a table.
 func list[T any](c *client, path string, titles []string, row func(T) []any) error {
-	var items []T
-	if printed, err := c.get(path, &items); err != nil || printed {
+	return listWhere(c, path, titles, row, nil)
+}
+
+// listWhere is list for the items for which keep returns true. A nil keep selects all.
+func listWhere[T any](c *client, path string, titles []string, row func(T) []any, keep func(T) bool) error {
+	if c.json {
+		return listJSON(c, path, keep)
+	}
+	t := newTable(c.out, titles)
+	err := eachListed(c, path, func(item T, _ []byte) error {
+		if keep == nil || keep(item) {
+			t.add(row(item))
+		}
+		return nil
+	})
+	if err != nil {
 		return err
 	}
-	return tableOf(c.out, titles, items, row)
+	return t.print()
+}
+
+// listJSON leaves the list unclosed after an error, so that no parser takes a part for the whole.
+func listJSON[T any](c *client, path string, keep func(T) bool) error {
+	out, separator := &pagedWriter{out: c.out, page: []byte("[")}, ""
+	add := func(text []byte) error {
+		out.page, separator = append(out.page, separator...), ","
+		_, err := out.Write(text)
+		return err
+	}
+	var err error
+	if keep == nil {
+		err = c.List(path, add)
+	} else {
+		err = eachListed(c, path, func(item T, text []byte) error {
+			if !keep(item) {
+				return nil
+			}
+			return add(text)
+		})
+	}
+	if err != nil {
+		return err
+	}
+	out.page = append(out.page, "]\n"...)
+	return out.flush()
 }
 
 func tableOf[T any](out io.Writer, titles []string, items []T, row func(T) []any) error {

@@ -93,18 +93,63 @@ func working(cmd *cobra.Command, activity string) (stop func()) {
 	return reporterFor(cmd).Start(func() string { return activity })
 }
 
+// pageBytes is the amount of output that a listing collects before it writes.
+const pageBytes = 64 << 10
+
+// pagedWriter passes its input on in pages. Unlike a bufio.Writer it splits no write, as a safetext.Writer requires.
+type pagedWriter struct {
+	out  io.Writer
+	page []byte
+}
+
+func (w *pagedWriter) Write(b []byte) (int, error) {
+	if w.page = append(w.page, b...); len(w.page) < pageBytes {
+		return len(b), nil
+	}
+	return len(b), w.flush()
+}
+
+func (w *pagedWriter) flush() error {
+	_, err := w.out.Write(w.page)
+	w.page = w.page[:0]
+	return err
+}
+
+// textTable collects rows, and prints them in aligned columns.
+type textTable struct {
+	out     *pagedWriter
+	aligned *tabwriter.Writer
+}
+
+func newTable(out io.Writer, titles []string) textTable {
+	t := textTable{out: &pagedWriter{out: out}}
+	t.aligned = tabwriter.NewWriter(t.out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t.aligned, strings.Join(titles, "\t"))
+	return t
+}
+
+func (t textTable) add(row []any) {
+	cells := make([]string, len(row))
+	for i, v := range row {
+		cells[i] = console.Cell(v)
+	}
+	fmt.Fprintln(t.aligned, strings.Join(cells, "\t"))
+}
+
+func (t textTable) print() error {
+	if err := t.aligned.Flush(); err != nil {
+		return err
+	}
+	return t.out.flush()
+}
+
 // table prints rows under their titles.
 func table(out io.Writer, titles []string, rows [][]any) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, strings.Join(titles, "\t"))
+	t := newTable(out, titles)
 	for _, row := range rows {
-		cells := make([]string, len(row))
-		for i, v := range row {
-			cells[i] = console.Cell(v)
-		}
-		fmt.Fprintln(w, strings.Join(cells, "\t"))
+		t.add(row)
 	}
-	return w.Flush()
+	return t.print()
 }
 
 // orDash returns the text, or a dash for an empty table cell.

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
@@ -25,9 +26,18 @@ func parameterPath(component, vhost, name string) string {
 }
 
 func listParameters() *cobra.Command {
-	return filteredListVerb("List runtime parameters, such as federation upstreams",
-		"/api/parameters", []string{"VHOST", "COMPONENT", "NAME", "VALUE"},
-		func(p api.Parameter) []any { return []any{p.Vhost, p.Component, p.Name, string(p.Value)} })
+	titles := []string{"VHOST", "COMPONENT", "NAME", "VALUE"}
+	row := func(p api.Parameter) []any { return []any{p.Vhost, p.Component, p.Name, string(p.Value)} }
+	return vhostListVerb("List runtime parameters, such as federation upstreams", func(c *client, vhost string) error {
+		if vhost == "" {
+			return list(c, "/api/parameters", titles, row)
+		}
+		if _, err := c.Get(adminclient.VhostPath(vhost)); err != nil {
+			return err
+		}
+		// The API selects a vhost only together with a component.
+		return listWhere(c, "/api/parameters", titles, row, func(p api.Parameter) bool { return p.Vhost == vhost })
+	})
 }
 
 func setParameter() *cobra.Command {

@@ -16,7 +16,7 @@ import (
 
 var queueTitles = []string{"VHOST", "NAME", "READY", "UNACKED", "MESSAGES", "CONSUMERS", "DURABLE"}
 
-// listedQueue has the fields of queueColumns. A whole row takes ten times the memory.
+// listedQueue has the fields of queueColumns. A whole row is ten times as long.
 type listedQueue struct {
 	api.QueueRef
 	api.QueueTotals
@@ -27,19 +27,15 @@ type listedQueue struct {
 
 const queueColumns = "vhost,name,messages_ready,messages_unacknowledged,messages,consumers,durable,paused"
 
-func queueRow(q listedQueue) []any {
-	return []any{q.Vhost, q.Name, q.MessagesReady, q.MessagesUnacknowledged, q.Messages, q.Consumers, q.Durable}
-}
+// pausedQueues collects the lines that follow a table of queues.
+type pausedQueues struct{ strings.Builder }
 
-// printQueues prints the table of queues, and below it those that are paused.
-func (c *client) printQueues(rows []listedQueue) error {
-	err := tableOf(c.out, queueTitles, rows, queueRow)
-	for _, q := range rows {
-		if q.Paused {
-			fmt.Fprintf(c.Progress, "queue '%s' in vhost '%s' is paused\n", console.Cell(q.Name), console.Cell(q.Vhost))
-		}
+// row returns a queue's row, and notes whether the queue is paused.
+func (p *pausedQueues) row(q listedQueue) []any {
+	if q.Paused {
+		fmt.Fprintf(p, "queue '%s' in vhost '%s' is paused\n", console.Cell(q.Name), console.Cell(q.Vhost))
 	}
-	return err
+	return []any{q.Vhost, q.Name, q.MessagesReady, q.MessagesUnacknowledged, q.Messages, q.Consumers, q.Durable}
 }
 
 func listQueues() *cobra.Command {
@@ -64,20 +60,19 @@ func listQueues() *cobra.Command {
 		if !c.json {
 			query.Set("columns", queueColumns)
 		}
-		var rows []listedQueue
+		var paused pausedQueues
+		defer func() { fmt.Fprint(c.Progress, paused.String()) }()
 		if first == 0 {
-			if printed, err := c.get(path+"?"+query.Encode(), &rows); err != nil || printed {
-				return err
-			}
-			return c.printQueues(rows)
+			return list(c, path+"?"+query.Encode(), queueTitles, paused.row)
 		}
 		query.Set("page", "1")
 		query.Set("page_size", strconv.Itoa(first))
+		var rows []listedQueue
 		p := api.Page{Items: &rows}
 		if printed, err := c.get(path+"?"+query.Encode(), &p); err != nil || printed {
 			return err
 		}
-		if err := c.printQueues(rows); err != nil || p.FilteredCount <= len(rows) {
+		if err := tableOf(c.out, queueTitles, rows, paused.row); err != nil || p.FilteredCount <= len(rows) {
 			return err
 		}
 		_, err := fmt.Fprintf(c.out, "%d of %d\n", len(rows), p.FilteredCount)
@@ -139,7 +134,7 @@ func listUnacked() *cobra.Command {
 }
 
 func listDeliveries(c *client, path string) error {
-	clientOf := c.clientNames()
+	clientOf := c.clientNames(clientLookups)
 	return list(c, path, []string{"SINCE", "QUEUE", "NUMBER", "BYTES", "USER", "CONSUMER", "TAG", "CHANNEL", "SESSION", "CLIENT"},
 		func(d api.Delivery) []any {
 			session := "-"

@@ -56,7 +56,7 @@ func (c *client) printQueue(path string, q *api.QueueDetails) error {
 		return err
 	}
 	fmt.Fprintln(c.out, "\nConsumers:")
-	clientOf := c.clientNames()
+	clientOf := c.clientNames(clientLookups)
 	return tableOf(c.out, consumerTitles, q.ConsumerDetails, func(x api.Consumer) []any { return consumerRow(x, clientOf) })
 }
 

@@ -45,17 +45,17 @@ func countRetained() *cobra.Command {
 		Bytes    int64  `json:"retained_bytes"`
 	}
 	return verb("count", "Count the retained messages of each vhost", cobra.NoArgs, func(c *client, _ []string) error {
-		var vhosts []api.Vhost
-		if err := c.Fetch("/api/vhosts", &vhosts); err != nil {
-			return err
-		}
 		rows := []row{}
-		for _, v := range vhosts {
+		err := eachListed(c, "/api/vhosts", func(v api.Vhost, _ []byte) error {
 			if slices.Contains(slices.Collect(maps.Values(v.ClusterState)), "stopped") {
 				warn(c.Progress, []string{fmt.Sprintf("vhost '%s' is unavailable, and is left out: see understudy problems", v.Name)})
-				continue
+			} else {
+				rows = append(rows, row{v.Name, v.RetainedMessages, v.RetainedBytes})
 			}
-			rows = append(rows, row{v.Name, v.RetainedMessages, v.RetainedBytes})
+			return nil
+		})
+		if err != nil {
+			return err
 		}
 		if c.json {
 			return json.NewEncoder(c.out).Encode(rows)

@@ -32,7 +32,7 @@ func showSession() *cobra.Command {
 		if printed, err := c.get(path, &s); err != nil || printed {
 			return err
 		}
-		err := table(c.out, sessionTitles, [][]any{sessionRow(s, c.clientNames())})
+		err := table(c.out, sessionTitles, [][]any{sessionRow(s, c.clientNames(clientLookups))})
 		printWaiting(c.out, "the session", s.Waiting)
 		return err
 	})

@@ -2,7 +2,6 @@ package main
 
 import (
 	"encoding/json"
-	"fmt"
 	"net/url"
 
 	"github.com/spf13/cobra"
@@ -47,11 +46,17 @@ func onShovel(name, short, path string) *cobra.Command {
 		if err := named(args[0]); err != nil {
 			return err
 		}
-		return c.Delete("/api/shovels/vhost/" + url.PathEscape(vhost) + "/" + url.PathEscape(args[0]) + path)
+		return c.Delete(shovelPath(vhost, args[0]) + path)
 	})
 }
 
 func showShovel(c *client, vhost string, args []string) error {
-	return showOne(c, "/api/shovels/"+url.PathEscape(vhost), fmt.Sprintf("shovel %q", args[0]),
-		func(s api.Shovel) bool { return s.Name == args[0] })
+	if err := named(args[0]); err != nil {
+		return err
+	}
+	return c.show(shovelPath(vhost, args[0]))
+}
+
+func shovelPath(vhost, name string) string {
+	return "/api/shovels/vhost/" + url.PathEscape(vhost) + "/" + url.PathEscape(name)
 }

@@ -21,23 +21,23 @@ func (c *client) show(path string) error {
 // matching returns the items at an API path for which keep returns true. If there are none, it
 // returns an error that names the object.
 func matching[T any](c *client, path, object string, keep func(T) bool) (kept []json.RawMessage, err error) {
-	var all []json.RawMessage
-	if err := c.Fetch(path, &all); err != nil {
+	err = eachListed(c, path, func(item T, text []byte) error {
+		if keep(item) {
+			kept = append(kept, bytes.Clone(text))
+		}
+		return nil
+	})
+	if err != nil {
 		return nil, err
 	}
-	for _, raw := range all {
-		var item T
-		if err := c.Decode(raw, &item); err != nil {
-			return nil, err
-		}
-		if keep(item) {
-			kept = append(kept, raw)
-		}
-	}
 	if kept == nil {
-		return nil, fmt.Errorf("there is no %s: the subcommand list shows the existing ones", object)
+		return nil, notListed(object)
 	}
 	return kept, nil
+}
+
+func notListed(object string) error {
+	return fmt.Errorf("there is no %s: the subcommand list shows the existing ones", object)
 }
 
 // showOne prints the first item at an API path for which keep returns true.

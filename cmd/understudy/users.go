@@ -54,7 +54,7 @@ func listUsers() *cobra.Command {
 
 func permissionsCommand() *cobra.Command {
 	return group("permissions", "Manage permissions",
-		filteredListVerb("List permissions", "/api/permissions", []string{"VHOST", "USER", "CONFIGURE", "WRITE", "READ"},
+		grantListVerb("List permissions", "permissions", []string{"VHOST", "USER", "CONFIGURE", "WRITE", "READ"},
 			func(p api.Permission) []any { return []any{p.Vhost, p.User, p.Configure, p.Write, p.Read} }),
 		vhostVerb("show USER", "Show a user's permissions in a vhost", cobra.ExactArgs(1),
 			func(c *client, vhost string, args []string) error {
@@ -74,7 +74,7 @@ func permissionsCommand() *cobra.Command {
 
 func topicsCommand() *cobra.Command {
 	return group("topic", "Manage topic permissions, which restrict routing keys",
-		filteredListVerb("List topic permissions", "/api/topic-permissions", []string{"VHOST", "USER", "EXCHANGE", "WRITE", "READ"},
+		grantListVerb("List topic permissions", "topic-permissions", []string{"VHOST", "USER", "EXCHANGE", "WRITE", "READ"},
 			func(p api.TopicPermission) []any { return []any{p.Vhost, p.User, p.Exchange, p.Write, p.Read} }),
 		vhostVerb("show USER", "Show a user's topic permissions in a vhost", cobra.ExactArgs(1),
 			func(c *client, vhost string, args []string) error {

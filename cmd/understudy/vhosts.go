@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -45,12 +46,10 @@ func (c *client) deletionQuestion(name string) string {
 
 func listVhosts() *cobra.Command {
 	return verb("list", "List virtual hosts", cobra.NoArgs, func(c *client, _ []string) error {
-		var all []api.Vhost
-		if printed, err := c.get("/api/vhosts", &all); err != nil || printed {
-			return err
-		}
+		var notes strings.Builder
 		header := []string{"NAME", "GROUP", "MESSAGES", "STATE", "DESCRIPTION", "TAGS", "CLASS", "STORED", "PUBLISHES/S"}
-		err := tableOf(c.out, header, all, func(v api.Vhost) []any {
+		err := list(c, "/api/vhosts", header, func(v api.Vhost) []any {
+			printVhostNotes(&notes, &v)
 			state := ""
 			for _, s := range v.ClusterState { // the map has only the responding node's state
 				state = s
@@ -68,17 +67,22 @@ func listVhosts() *cobra.Command {
 			}
 			return []any{v.Name, where, v.Messages, state, v.Description, strings.Join(v.Tags, ","), v.Class, stored, published}
 		})
-		for _, v := range all {
-			printWaiting(c.out, "vhost '"+v.Name+"'", v.Waiting)
-			if v.Restoring {
-				fmt.Fprintf(c.out, "vhost %q refuses clients, because its restore is incomplete: wait for it, or delete the vhost\n", v.Name)
-			}
-			if v.Move.Running() {
-				fmt.Fprintf(c.out, "vhost %q is moving to %s: %s\n", v.Name, console.Joined(v.Move.To), cmp.Or(v.Move.Reason, v.Move.Step))
-			}
+		if err == nil {
+			_, err = fmt.Fprint(c.out, notes.String())
 		}
 		return err
 	})
+}
+
+// printVhostNotes prints what holds a vhost up, if anything does.
+func printVhostNotes(out io.Writer, v *api.Vhost) {
+	printWaiting(out, "vhost '"+v.Name+"'", v.Waiting)
+	if v.Restoring {
+		fmt.Fprintf(out, "vhost %q refuses clients, because its restore is incomplete: wait for it, or delete the vhost\n", v.Name)
+	}
+	if v.Move.Running() {
+		fmt.Fprintf(out, "vhost %q is moving to %s: %s\n", v.Name, console.Joined(v.Move.To), cmp.Or(v.Move.Reason, v.Move.Step))
+	}
 }
 
 func publishRate(v *api.Vhost) float64 {

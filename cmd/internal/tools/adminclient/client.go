@@ -42,16 +42,27 @@ type Client struct {
 
 // Do sends a request, and returns the body of a successful response. Unlike Ask, it prints progress
 // while the request is slow, and ends on SIGINT or SIGTERM.
-func (c *Client) Do(method, path string, body any) ([]byte, error) {
-	ctx, stop := console.Interruptible(context.Background())
+func (c *Client) Do(method, path string, body any) (text []byte, err error) {
+	err = c.attend(func(ctx context.Context) (err error) {
+		text, err = c.Ask(ctx, method, path, body)
+		return err
+	})
+	return text, err
+}
+
+// attend prints progress while wait runs. A signal until then cancels wait's context, which otherwise never ends.
+func (c *Client) attend(wait func(context.Context) error) error {
+	signaled, stop := console.Interruptible(context.Background())
 	defer stop()
+	ctx, cancel := context.WithCancel(context.Background())
+	defer context.AfterFunc(signaled, cancel)()
 	probe := Client{URL: c.URL, User: c.User, CA: c.CA, Timeout: time.Second, Pinned: true, web: c.web}
 	defer c.Status.Start(func() string { return cmp.Or(c.Activity, "waiting for "+probe.URL) + probe.hindrance(ctx) })()
-	text, err := c.Ask(ctx, method, path, body)
+	err := wait(ctx)
 	if err != nil && ctx.Err() != nil {
-		return nil, fmt.Errorf("interrupted: the request to %s may still take effect; check before repeating it", c.URL)
+		return fmt.Errorf("interrupted: the request to %s may still take effect; check before repeating it", c.URL)
 	}
-	return text, err
+	return err
 }
 
 // hindrance returns the reason why the node is not ready, as an addition to a line of progress, or "".
@@ -66,11 +77,26 @@ func (c *Client) hindrance(ctx context.Context) string {
 // and any other body as JSON. An error has the node's reason, and is an api.Unavailable for status
 // 503 and an api.NotFound for 404.
 func (c *Client) Ask(ctx context.Context, method, path string, body any) ([]byte, error) {
+	x, err := c.open(ctx, method, path, body)
+	if err != nil {
+		return nil, err
+	}
+	defer x.close()
+	text, err := io.ReadAll(x)
+	if err != nil {
+		return nil, c.unanswered(err)
+	}
+	if len(text) > 0 && text[len(text)-1] != '\n' { // subcommands print responses as they are
+		text = append(text, '\n')
+	}
+	return text, nil
+}
+
+// open sends a request, and returns a successful response before its body. The caller must close it.
+func (c *Client) open(ctx context.Context, method, path string, body any) (*response, error) {
 	if err := c.ChooseNode(ctx); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.Timeout, callTimeout))
-	defer cancel()
 	r, err := c.request(ctx, method, path, body)
 	if err != nil {
 		return nil, err
@@ -83,30 +109,40 @@ func (c *Client) Ask(ctx context.Context, method, path string, body any) ([]byte
 			c.web.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 		}
 	}
-	answer, text, err := Send(c.web, r)
-	switch {
-	case errors.As(err, new(*tls.CertificateVerificationError)):
-		return nil, certs.Advise(err)
-	case errors.Is(err, ErrTooLarge):
-		return nil, fmt.Errorf("%s: %w: narrow the request, such as with --vhost", c.URL, err)
+	x, err := await(c.web, r, cmp.Or(c.Timeout, callTimeout))
+	if err != nil {
+		return nil, c.unanswered(err)
+	}
+	if x.StatusCode/100 == 2 {
+		return x, nil
+	}
+	defer x.close()
+	switch text, err := io.ReadAll(x); {
 	case err != nil:
-		return nil, fmt.Errorf("no response from %s: %w (%s)",
-			c.URL, err, cmp.Or(c.Hint, "is the node running? Use --admin-url for another address"))
-	case answer.StatusCode == http.StatusUnauthorized && c.Fallback != nil && !c.Pinned:
+		return nil, c.unanswered(err)
+	case x.StatusCode == http.StatusUnauthorized && c.Fallback != nil && !c.Pinned:
 		c.URL, c.User, c.Hint, c.web = c.Fallback.URL, c.Fallback.User, c.Fallback.Hint, c.Fallback.web
 		c.Fallback = nil
-		return c.Ask(ctx, method, path, body)
-	case answer.StatusCode == http.StatusServiceUnavailable:
-		return nil, api.Unavailable{Err: c.refused(path, answer, text)}
-	case answer.StatusCode == http.StatusNotFound:
-		return nil, api.NotFound{Err: c.refused(path, answer, text)}
-	case answer.StatusCode/100 != 2:
-		return nil, c.refused(path, answer, text)
+		return c.open(ctx, method, path, body)
+	case x.StatusCode == http.StatusServiceUnavailable:
+		return nil, api.Unavailable{Err: c.refused(path, x.Response, text)}
+	case x.StatusCode == http.StatusNotFound:
+		return nil, api.NotFound{Err: c.refused(path, x.Response, text)}
+	default:
+		return nil, c.refused(path, x.Response, text)
 	}
-	if len(text) > 0 && text[len(text)-1] != '\n' { // subcommands print responses as they are
-		text = append(text, '\n')
+}
+
+// unanswered explains why no complete response has arrived.
+func (c *Client) unanswered(err error) error {
+	switch {
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		return certs.Advise(err)
+	case errors.Is(err, ErrTooLarge):
+		return fmt.Errorf("%s: %w: narrow the request, such as with --vhost", c.URL, err)
 	}
-	return text, nil
+	return fmt.Errorf("no response from %s: %w (%s)",
+		c.URL, err, cmp.Or(c.Hint, "is the node running? Use --admin-url for another address"))
 }
 
 func (c *Client) request(ctx context.Context, method, path string, body any) (*http.Request, error) {
@@ -172,9 +208,13 @@ func (c *Client) Fetch(path string, v any) error {
 // Decode parses a response of the admin API.
 func (c *Client) Decode(response []byte, v any) error {
 	if json.Unmarshal(response, v) != nil {
-		return fmt.Errorf("unexpected response from %s: check that --admin-url is the admin port of an Understudy node", c.URL)
+		return c.unexpected()
 	}
 	return nil
+}
+
+func (c *Client) unexpected() error {
+	return fmt.Errorf("unexpected response from %s: check that --admin-url is the admin port of an Understudy node", c.URL)
 }
 
 // Get returns the body of the response to a GET request.

@@ -6,7 +6,8 @@
 // contains the URL, which may have a password in it.
 //
 // Not guaranteed: a time limit in Send, which the request's context must have. The errors of Client
-// may contain the URL, so callers redact them. An interrupted request may still take effect.
+// may contain the URL, so callers redact them. An interrupted request may still take effect. List may fail after
+// it has passed on some items.
 //
 // Concurrency: Send is safe from any goroutine. A Client is for one goroutine.
 package adminclient

@@ -28,21 +28,40 @@ func Send(web *http.Client, r *http.Request) (*http.Response, []byte, error) {
 }
 
 func send(web *http.Client, r *http.Request, limit int) (*http.Response, []byte, error) {
-	r.Header.Set("Content-Type", "application/json")
-	response, err := web.Do(r)
+	response, err := begin(web, r, limit)
 	if err != nil {
-		if withURL := (*url.Error)(nil); errors.As(err, &withURL) {
-			err = withURL.Err
-		}
 		return nil, nil, err
 	}
 	defer response.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(response.Body, int64(limit)+1))
-	if len(body) > limit {
-		err = ErrTooLarge
-	}
+	body, err := io.ReadAll(response.Body)
 	if err != nil {
 		return nil, nil, err
 	}
 	return response, body, nil
+}
+
+// begin sends a request, and returns the response before its body, which fails with ErrTooLarge after limit bytes.
+func begin(web *http.Client, r *http.Request, limit int) (*http.Response, error) {
+	r.Header.Set("Content-Type", "application/json")
+	response, err := web.Do(r)
+	if withURL, ok := errors.AsType[*url.Error](err); ok {
+		return nil, withURL.Err
+	} else if err != nil {
+		return nil, err
+	}
+	response.Body = &boundedBody{response.Body, limit}
+	return response, nil
+}
+
+type boundedBody struct {
+	io.ReadCloser
+	bytesLeft int
+}
+
+func (b *boundedBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if b.bytesLeft -= n; b.bytesLeft < 0 {
+		return 0, ErrTooLarge
+	}
+	return n, err
 }
