@@ -61,6 +61,43 @@ func (g *Group) movedContent(r getter, generation uint64, c ref) ([]byte, error)
 	return bytes.Clone(b), nil
 }
 
+// Cursor reads many contents of a group. Content searches Pebble's files from their roots for each one, but a Cursor
+// continues from the last. It keeps those files from being deleted, and must be closed before the store. It is for one goroutine.
+type Cursor struct {
+	g   *Group
+	key []byte
+	it  *pebble.Iterator
+}
+
+// Cursor returns a new Cursor.
+func (g *Group) Cursor() (*Cursor, error) {
+	generation := g.where.Load().generation
+	first := contentKey(g.id, generation, 0)
+	it, err := pebbleOf(g.db).NewIter(&pebble.IterOptions{LowerBound: first, UpperBound: contentEnd(g.id, generation)})
+	if err != nil {
+		return nil, err
+	}
+	g.db.readers.Add(1)
+	return &Cursor{g, first, it}, nil
+}
+
+// Content is like Group.Content.
+func (c *Cursor) Content(loc message.Loc, size uint32) ([]byte, error) {
+	moved := loc.Index() < c.g.where.Load().floor
+	if moved && c.it.SeekGE(withLoc(c.key, loc)) && bytes.Equal(c.it.Key(), c.key) {
+		if b, err := c.it.ValueAndErr(); err == nil && len(b) == int(size) {
+			return bytes.Clone(b), nil
+		}
+	}
+	return c.g.Content(loc, size) // it is in the log, was moved meanwhile, or is damaged
+}
+
+// Close releases the cursor's files.
+func (c *Cursor) Close() {
+	_ = c.it.Close() // Content has repeated every read that failed
+	c.g.db.readers.Add(-1)
+}
+
 // spanBytes limits the size of one read that covers several contents of a log entry.
 const spanBytes = 1 << 20
 

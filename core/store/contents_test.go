@@ -52,6 +52,38 @@ func TestContentIsReadableBeforeDuringAndAfterItsEvacuation(t *testing.T) {
 	look("after a restart")
 }
 
+func TestACursorReadsContentsInAnyOrderAndPlace(t *testing.T) {
+	const count = 9
+	r := newRig(t, vfs.NewMem(), 1)
+	var want [count][]byte
+	for k := range uint16(count) {
+		want[k] = r.content(100 + int(k))
+		r.apply(put(want[k], k))
+	}
+	evacuateBelow := func(k uint16) {
+		done, index := make(chan error, 1), r.ref(k).loc.Index()
+		r.g.Evacuate(0, index, func(err error) { done <- err })
+		r.must(wait(t, done))
+		r.log.truncate(index)
+		r.g.Round()
+	}
+	evacuateBelow(3)
+	cursor, err := r.g.Cursor()
+	r.must(err)
+	defer cursor.Close()
+	evacuateBelow(6)
+	for _, k := range []uint16{0, 1, 2, 3, 8, 2, 2, 0, 5, 6, 1} {
+		if b, err := cursor.Content(r.ref(k).loc, r.ref(k).size); err != nil || !bytes.Equal(b, want[k]) {
+			t.Errorf("content %d: %d bytes, %v", k, len(b), err)
+		}
+	}
+	for _, wrong := range []ref{{r.ref(0).loc + 1, r.ref(1).size}, {r.ref(0).loc, r.ref(1).size}} {
+		if _, err := cursor.Content(wrong.loc, wrong.size); err == nil {
+			t.Errorf("the cursor finds a content at %v", wrong)
+		}
+	}
+}
+
 func TestEvacuatedContentGoesWithItsLastReference(t *testing.T) {
 	r := newRig(t, vfs.NewMem(), 1)
 	r.apply(put(r.content(300), 1, 2, 3), put(r.content(10), 4))

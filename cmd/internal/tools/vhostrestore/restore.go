@@ -85,7 +85,7 @@ func (u *upload) run(ctx context.Context, found *found, plan *Plan) error {
 		return err
 	}
 	u.total = plan.total()
-	err := found.salvage.Items(store{ctx, found.set}, func(item []byte, messages int) error { return u.add(ctx, item, messages) })
+	err := found.items(ctx, func(item []byte, messages int) error { return u.add(ctx, item, messages) })
 	if err == nil {
 		err = u.finish(ctx)
 	}

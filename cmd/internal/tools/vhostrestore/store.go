@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
+	statestore "github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/core/store/streams"
 )
 
@@ -18,15 +19,30 @@ const flushTimeout = time.Minute
 
 // store reads the messages of a replayed backup.
 type store struct {
-	ctx context.Context
-	set *groups.Set
+	ctx     context.Context
+	set     *groups.Set
+	cursors map[uint64]*statestore.Cursor // by group
 }
 
 var _ core.SalvageStore = store{}
 
+// items passes the items of the vhost's restore to emit.
+func (f *found) items(ctx context.Context, emit func(item []byte, messages int) error) error {
+	s := store{ctx, f.set, map[uint64]*statestore.Cursor{}}
+	for _, group := range f.chosen.groups {
+		cursor, err := f.set.Replica(group).State.Cursor()
+		if err != nil {
+			return err
+		}
+		defer cursor.Close()
+		s.cursors[group] = cursor
+	}
+	return f.salvage.Items(s, emit)
+}
+
 // Content implements core.SalvageStore.
 func (s store) Content(group uint64, loc message.Loc, size uint32) ([]byte, error) {
-	return s.set.Content(group, loc, size)
+	return s.cursors[group].Content(loc, size)
 }
 
 // Stream implements core.SalvageStore. It skips the messages that the backup does not have.
