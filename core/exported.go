@@ -66,6 +66,7 @@ const (
 	OfConnection = listing.OfConnection
 	OfChannel    = listing.OfChannel
 	OfNamed      = listing.OfNamed
+	OfUser       = listing.OfUser
 
 	QueueClassic        = counters.QueueClassic
 	QueueQuorum         = counters.QueueQuorum

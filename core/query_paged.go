@@ -79,7 +79,7 @@ func (m *View) sessionsOf(vhost string) []*session {
 }
 
 // selects reports whether a listing includes a session.
-func (p *Place) selects(s *session) bool { return p.Of.HasSession(s.Connection, s.Key) }
+func (p *Place) selects(s *session) bool { return p.Of.HasSession(s.Connection, s.User, s.Key) }
 
 // Exchanges lists up to limit of a vhost's exchanges, by name; the default exchange is "".
 func (m *View) Exchanges(vhost string, at *Place, limit int) (list []ExchangeInfo) {

@@ -18,7 +18,8 @@ type Sessions interface {
 	CloseSession(ctx context.Context, by string, s api.Session) error
 	// RevokeSessions cancels the wills, and requeues the deliveries, of the named sessions whose local users
 	// have lost access. A background task does the same, also for the vhosts that are unavailable now.
-	RevokeSessions(ctx context.Context, vhosts []string)
+	// Unless user is "", it looks only at that user's sessions.
+	RevokeSessions(ctx context.Context, user string, vhosts []string)
 }
 
 func (h *Handler) sessionRoutes() router {

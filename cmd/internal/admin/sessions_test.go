@@ -15,7 +15,7 @@ func (f *fake) CloseSession(_ context.Context, by string, s api.Session) error {
 	return f.called("%s closes %s of %s in %s", by, s.ID, s.User, s.Vhost)
 }
 
-func (*fake) RevokeSessions(context.Context, []string) {}
+func (*fake) RevokeSessions(context.Context, string, []string) {}
 
 func TestSessionsAreSeenByTheirUserAndByMonitors(t *testing.T) {
 	f := &fake{vhost: "/", sessions: []api.Session{{ID: "a", User: "guest", Vhost: "/"}, {ID: "b", User: "management", Vhost: "/"}}}

@@ -159,7 +159,7 @@ func (h *Handler) deleteUser(w http.ResponseWriter, r *http.Request) {
 	vhosts := h.vhostsOf(r.PathValue("user"))
 	err := h.o.Accounts.DeleteUser(r.Context(), caller(r).Name, r.PathValue("user"))
 	if err == nil {
-		h.o.Sessions.RevokeSessions(r.Context(), vhosts)
+		h.o.Sessions.RevokeSessions(r.Context(), r.PathValue("user"), vhosts)
 	}
 	changed(w, r, false, err)
 }
@@ -196,7 +196,7 @@ func (h *Handler) deleteUsers(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	h.o.Sessions.RevokeSessions(r.Context(), vhosts)
+	h.o.Sessions.RevokeSessions(r.Context(), "", vhosts)
 	done(w, nil)
 }
 

@@ -21,15 +21,18 @@ const (
 	OfConnection               // the connection's channels
 	OfChannel                  // the consumers of a channel; Name is its connection
 	OfNamed                    // the sessions with the key Name, or with any key if that is ""
+	OfUser                     // the sessions with a key whose user is Name
 )
 
-// HasSession reports whether the selection includes the session with a connection and a key.
-func (s Selection) HasSession(connection, key string) bool {
+// HasSession reports whether the selection includes the session with a connection, a user and a key.
+func (s Selection) HasSession(connection, user, key string) bool {
 	switch s.Kind {
 	case OfConnection, OfChannel:
 		return connection == s.Name
 	case OfNamed:
 		return key != "" && (s.Name == "" || key == s.Name)
+	case OfUser:
+		return key != "" && user == s.Name
 	}
 	return true
 }

@@ -38,12 +38,10 @@ var surveys = strings.Fields(`/api/overview /metrics /api/audit /api/message-his
 	/api/users/without-permissions /api/shovels_ /api/federation-links_`)
 
 // elsewhere are the routes that need something which this node lacks, by prefix. They may fail.
-var elsewhere = strings.Fields(`/api/auth/attempts/ /api/backup/ /api/cluster/members/ /api/cluster/moves/ /api/link/ /api/node/log
-	/api/nodes/ /api/support/ /api/feature-flags/ /api/health/checks/port-listener/ /api/health/checks/protocol-listener/
-	/cli/ /static/ /health/cluster /api/vhosts/{}/move /api/vhosts/{}/restore /api/migrations/ /api/shovels/vhost/
-	/api/parameters/{}/{}/{} /api/sessions/{}/{} /api/delayed-messages/{}/ /api/queued-messages/ /api/retained-messages/
-	/api/message-history/{}/ /api/queues/{}/{}/message-groups /api/queues/{}/{}/move /api/queues/{}/{}/positions/
-	/api/queues/{}/{}/truncate`)
+var elsewhere = strings.Fields(`/api/backup/ /api/cluster/members/ /api/cluster/moves/ /api/link/ /api/node/log
+	/api/support/ /api/feature-flags/ /api/health/checks/port-listener/ /cli/ /static/ /health/cluster /api/vhosts/{}/move
+	/api/vhosts/{}/restore /api/migrations/ /api/delayed-messages/{}/ /api/queued-messages/ /api/retained-messages/
+	/api/message-history/{}/ /api/queues/{}/{}/message-groups /api/queues/{}/{}/move`)
 
 // otherNames has the values of a route's variables, if not all are x.
 var otherNames = map[string][]string{
@@ -55,6 +53,14 @@ var otherNames = map[string][]string{
 	"/api/vhost-limits/{}/{} PUT":                         {"x", api.LimitConnections},
 	"/api/vhost-limits/{}/{} DELETE":                      {"x", api.LimitConnections},
 	"/api/health/checks/certificate-expiration/{}/{} GET": {"1", "days"},
+	"/api/health/checks/protocol-listener/{} GET":         {"amqp"},
+}
+
+// allNames is otherNames for all routes with a prefix.
+var allNames = map[string][]string{
+	"/api/parameters/{}":          {"shovel"},
+	"/api/queues/{}/{}/positions": {"x", "stream"},
+	"/api/queues/{}/{}/truncate":  {"x", "stream"},
 }
 
 const (
@@ -62,6 +68,7 @@ const (
 	somePolicy   = `"pattern":"^x$","definition":{"max-length":9}`
 	definedAsX   = `"vhost":"x","name":"x"`
 	bindingFromX = `"vhost":"x","source":"x","destination":"x","routing_key":"x","destination_type":`
+	someShovel   = `"value":{"src-uri":"amqp:///x","src-queue":"idle","dest-uri":"amqp:///x","dest-queue":"x"}`
 	// namedObjects are the definitions of the objects that the requests name.
 	namedObjects = `{
 "vhosts":[{"name":"x","metadata":{"protected_from_deletion":false}},{"name":"spare"}],
@@ -70,8 +77,9 @@ const (
 "topic_permissions":[{"user":"x","vhost":"x","exchange":"x","write":"","read":""}],
 "global_parameters":[{"name":"x","value":1}],
 "policies":[{` + definedAsX + `,` + somePolicy + `}],
-"parameters":[{` + definedAsX + `,"component":"operator_policy","value":{` + somePolicy + `}}],
-"queues":[{` + definedAsX + `,"durable":true}],
+"parameters":[{` + definedAsX + `,"component":"operator_policy","value":{` + somePolicy + `}},
+	{` + definedAsX + `,"component":"shovel",` + someShovel + `}],
+"queues":[{` + definedAsX + `,"durable":true},{"vhost":"x","name":"stream","durable":true,"arguments":{"x-queue-type":"stream"}}],
 "exchanges":[{` + definedAsX + `,"type":"direct","durable":true}],
 "bindings":[{` + bindingFromX + `"queue"},{` + bindingFromX + `"exchange"}]}`
 )
@@ -83,6 +91,9 @@ var bodies = map[string]string{
 	"/api/exchanges/{}/{}/":        `{"routing_key":"none","payload":"","payload_encoding":"string","properties":{}}`,
 	"/api/queues/{}/{} ":           `{"durable":true}`,
 	"/api/queues/{}/{}/get":        `{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}`,
+	"/api/queues/{}/{}/positions/": `{"offset":0}`,
+	"/api/queues/{}/{}/truncate":   `{"before_offset":0}`,
+	"/api/parameters/":             `{` + someShovel + `}`,
 	"/api/global-parameters/":      `{"value":2}`,
 	"/api/user-limits/":            `{"value":1000}`,
 	"/api/vhost-limits/":           `{"value":1000}`,
@@ -96,9 +107,10 @@ var bodies = map[string]string{
 // crowd is a node with the named objects, and a growing number of others.
 type crowd struct {
 	*testing.T
-	n      *node.Node
-	others int
-	client *amqp.Connection // it consumes from the queue x
+	n        *node.Node
+	nodeName string
+	others   int
+	client   *amqp.Connection // it consumes from the queue x
 }
 
 // growTo adds tenants, and gives the vhost x as many queues, exchanges, bindings and clients.
@@ -124,8 +136,14 @@ func (c *crowd) growTo(count int) {
 	time.Sleep(time.Minute) // for the work that follows a change
 }
 
+// consume connects a client whose session is named after its queue.
 func (c *crowd) consume(queue string) *amqp.Connection {
-	conn := inVhost(c.T, c.n, "x")
+	conn, err := nodetest.DialConfig("amqp://guest:guest@"+nodetest.Address(c.n, "amqp")+"/x",
+		amqp.Config{Properties: amqp.Table{"x-session-id": queue}})
+	if err != nil {
+		c.Fatal(err)
+	}
+	c.Cleanup(func() { _ = conn.Close() }) // it may be closed already
 	ch, err := conn.Channel()
 	if err == nil {
 		_, err = ch.Consume(queue, "", false, false, false, false, nil)
@@ -139,6 +157,7 @@ func (c *crowd) consume(queue string) *amqp.Connection {
 // reset undoes the changes of the last request.
 func (c *crowd) reset() {
 	adminCall(c.T, c.n, "POST", "/api/definitions", namedObjects, http.StatusNoContent)
+	adminCall(c.T, c.n, "PUT", "/api/queues/x/stream/positions/x", `{"offset":0}`, http.StatusNoContent)
 	request(c.T, c.n, "guest:guest", "DELETE", "/api/vhosts/new", "")
 	if c.client != nil {
 		_ = c.client.Close() // the request may have closed it
@@ -150,7 +169,14 @@ func (c *crowd) reset() {
 func (c *crowd) pathOf(route string) string {
 	connection := fmt.Sprint(c.client.LocalAddr(), " -> ", c.client.RemoteAddr())
 	names := otherNames[route]
-	if strings.HasPrefix(route, "/api/connections/{}") {
+	for prefix, all := range allNames {
+		if strings.HasPrefix(route, prefix) {
+			names = all
+		}
+	}
+	if strings.HasPrefix(route, "/api/nodes/{}") || strings.HasPrefix(route, "/api/auth/attempts/{}") {
+		names = []string{c.nodeName}
+	} else if strings.HasPrefix(route, "/api/connections/{}") {
 		names = []string{connection}
 	} else if strings.HasPrefix(route, "/api/channels/{}") {
 		names = []string{connection + " (1)"}
@@ -182,6 +208,9 @@ func (c *crowd) measure(route string) cost {
 	for range 3 {
 		var before, after runtime.MemStats
 		path := c.pathOf(route)
+		if strings.HasPrefix(route, "/api/shovels/vhost/") {
+			time.Sleep(5 * time.Second) // for the shovel to start
+		}
 		runtime.ReadMemStats(&before)
 		status, text := request(c.T, c.n, "guest:guest", method, path, body)
 		runtime.ReadMemStats(&after)
@@ -212,6 +241,11 @@ func TestARequestCostsWhatItsAnswerCosts(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		c := &crowd{T: t, n: start(t, settings(t, 1))}
 		ready(t, c.n)
+		var overview api.Overview
+		if _, text := nodetest.Ask(t, c.n, "/api/overview"); json.Unmarshal([]byte(text), &overview) != nil {
+			t.Fatal(text)
+		}
+		c.nodeName = overview.Node
 		c.reset()
 		c.growTo(fewOthers)
 		small := map[string]cost{}

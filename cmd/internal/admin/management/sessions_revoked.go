@@ -45,7 +45,7 @@ func (c *Cluster) revokeTask() task.Task {
 			seen = version
 			since = time.Now()
 		}
-		if c.revokeAll(ctx, c.VhostNames(), time.Since(since) >= detachGrace) != nil {
+		if c.revokeAll(ctx, "", c.VhostNames(), time.Since(since) >= detachGrace) != nil {
 			return task.Again
 		}
 		done = version
@@ -55,30 +55,35 @@ func (c *Cluster) revokeTask() task.Task {
 }
 
 // RevokeSessions implements admin.Sessions.
-func (c *Cluster) RevokeSessions(ctx context.Context, vhosts []string) {
+func (c *Cluster) RevokeSessions(ctx context.Context, user string, vhosts []string) {
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
-	_ = c.revokeAll(ctx, vhosts, false) // revokeTask repeats it
+	_ = c.revokeAll(ctx, user, vhosts, false) // revokeTask repeats it
 }
 
-func (c *Cluster) revokeAll(ctx context.Context, vhosts []string, overdue bool) (err error) {
+// revokeAll revokes the sessions of a user, or of all users if that is "".
+func (c *Cluster) revokeAll(ctx context.Context, user string, vhosts []string, overdue bool) (err error) {
+	among := core.Selection{Kind: core.OfNamed}
+	if user != "" {
+		among = core.Selection{Kind: core.OfUser, Name: user}
+	}
 	c.groups.Synchronize(ctx, c.groups.Data())
 	for _, vhost := range vhosts {
 		home, _ := c.accounts.Vhost(vhost)
 		scoped := c.For(ctx)
 		for _, f := range scoped.fragments(vhost) {
-			err = cmp.Or(f.revokeIn(ctx, vhost, f.groupOf(home.Group), overdue), scoped.Err(), err)
+			err = cmp.Or(f.revokeIn(ctx, among, vhost, f.groupOf(home.Group), overdue), scoped.Err(), err)
 		}
 	}
 	return err
 }
 
 // revokeIn revokes a vhost's sessions in one group. overdue is set after detachGrace.
-func (c *Cluster) revokeIn(ctx context.Context, vhost string, group uint64, overdue bool) (later error) {
+func (c *Cluster) revokeIn(ctx context.Context, among core.Selection, vhost string, group uint64, overdue bool) (later error) {
 	keeps := func(s core.SessionInfo) bool {
 		return s.Key == "" || s.User == "" || s.Owner != "" || s.Connection == entry.RevokedConnection || c.accounts.MayEnter(s.User, vhost)
 	}
-	list := slices.DeleteFunc(c.of(core.Selection{Kind: core.OfNamed}).sessions(newPace(), vhost), keeps)
+	list := slices.DeleteFunc(c.of(among).sessions(newPace(), vhost), keeps)
 	if len(list) == 0 {
 		return nil
 	}
