@@ -45,8 +45,9 @@ var operands = map[string]string{
 	"users limits set": "x max-channels 99", "users limits delete": "x max-channels", "policies set": `x ^$ {"max-length":1}`,
 	"parameters show": "shovel x", "parameters delete": "shovel x", "parameters set": "federation-upstream-set x []",
 	"shovels set":    `x {"src-uri":"amqp:///x","src-queue":"idle","dest-uri":"amqp:///x","dest-queue":"x"}`,
-	"positions list": "x-stream", "positions show": "x-stream x", "positions set": "x-stream x --offset 0", "positions delete": "x-stream x",
-	"queues truncate": "x-stream --before-offset 0", "queues move": "x --to idle --dry-run", "messages find": "--id x",
+	"positions list": "x-stream", "positions show": "x-stream x", "positions set": "x-stream x --offset 0",
+	"positions delete": "x-stream x",
+	"queues truncate":  "x-stream --before-offset 0", "queues move": "x --to idle --dry-run", "messages find": "--id x",
 	"retained delete": "x",
 }
 
@@ -150,7 +151,8 @@ func TestACommandReadsOnlyWhatItNames(t *testing.T) {
 	for _, cmd := range slices.DeleteFunc(allCommands(root()), func(cmd *cobra.Command) bool { return !namesAnObject(cmd) }) {
 		name := commandName(cmd)
 		line := lineFor(cmd, fmt.Sprint(client.LocalAddr(), " -> ", client.RemoteAddr()))
-		if out, err := execute("", append(line, "--admin-url", proxy, "--user", "operator:secret")...); err != nil && !hasAnyPrefix(name, mayFail) {
+		out, err := execute("", append(line, "--admin-url", proxy, "--user", "operator:secret")...)
+		if err != nil && !hasAnyPrefix(name, mayFail) {
 			t.Errorf("%v fails, so its reads are unknown: %s", line, out)
 		}
 		coversTheVhost := !strings.Contains(cmd.Use, " ") || name == "definitions export"

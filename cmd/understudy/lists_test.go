@@ -90,7 +90,8 @@ func TestAnIncompleteListingIsAnError(t *testing.T) {
 	for body, want := range map[string]string{
 		"[]": "[]", "null": "[]", "[" + item + "," + item + "]": "[" + item + "," + item + "]",
 		"": "unexpected", "{}": "unexpected", "<html>": "unexpected", "[" + item: "unexpected", "[" + item + ",]": "unexpected",
-		"[" + item + item + "]": "unexpected", "[][]": "unexpected", "[" + item + "]abort": "no response", "[" + item + ",abort": "no response",
+		"[" + item + item + "]": "unexpected", "[][]": "unexpected",
+		"[" + item + "]abort": "no response", "[" + item + ",abort": "no response",
 	} {
 		url := respondWith(t, func(w http.ResponseWriter, _ *http.Request) {
 			text, abort := strings.CutSuffix(body, "abort")

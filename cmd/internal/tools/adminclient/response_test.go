@@ -6,8 +6,9 @@ import (
 	"io"
 	"net/http"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // slowNode sends a body of one byte a second, without end.
@@ -27,7 +28,7 @@ func (n slowNode) Read([]byte) (int, error) {
 }
 
 func TestOnlyWaitsForTheNodeCountTowardsTheTimeLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://node", nil)
 		x, err := await(&http.Client{Transport: slowNode{}}, r, 3500*time.Millisecond)
 		reads := 0
