@@ -87,5 +87,6 @@ func TestTheRecommendedDeployment(t *testing.T) {
 		for i, name := range []string{"recommended", "three nodes"} {
 			t.Logf("%s, at a rate of %d: %s  confirm %v", name, l.rate, short(medians(results[i])), confirmsOf(results[i]))
 		}
+		t.Logf("the recommended deployment takes %.2f times the CPU time for each message", medians(results[0]).cpu/medians(results[1]).cpu)
 	}
 }

@@ -26,7 +26,26 @@ var (
 type shapeTarget struct {
 	name, url string
 	arguments amqp.Table // nil except for quorum queues
-	null      bool
+	null      bool       // it has no declarations
+	stores    bool       // it is the minimal broker
+}
+
+const (
+	classicColumn = "RabbitMQ, classic"
+	quorumColumn  = "RabbitMQ, quorum"
+	minimalColumn = "Minimal broker"
+	durableColumn = "Understudy, `durable`"
+)
+
+// shapeRatios are the columns that are compared, if a table has both.
+var shapeRatios = []struct{ title, of, to string }{
+	{"`durable` ÷ quorum", durableColumn, quorumColumn},
+	{"`confirmed` ÷ classic", "Understudy, `confirmed`", classicColumn},
+	{"`durable` ÷ minimal", durableColumn, minimalColumn},
+}
+
+func minimalTarget(t *testing.T, size int, wrap []string) shapeTarget {
+	return shapeTarget{name: minimalColumn, url: startMinimal(t, size, 0, wrap).urls[0], null: true, stores: true}
 }
 
 // TestShapes prints a Markdown table of the everyday workloads for each cluster size and disk.
@@ -34,7 +53,7 @@ type shapeTarget struct {
 func TestShapes(t *testing.T) {
 	if !*measuring {
 		chosen := slices.DeleteFunc(slices.Clone(shapes), func(s shape) bool { return s.name == "celery" })
-		t.Log("\n" + shapeTable(t, chosen, []shapeTarget{understudyTarget(t, 1, nil, "durable")}))
+		t.Log("\n" + shapeTable(t, chosen, []shapeTarget{understudyTarget(t, 1, nil, "durable"), minimalTarget(t, 1, nil)}))
 		return
 	}
 	if !wanted("shapes") {
@@ -61,7 +80,7 @@ func compareShapes(t *testing.T, size int, report *strings.Builder) {
 		{"slow", "syncs 2 ms slower", harness.Delaying("fsync,fdatasync", 2*time.Millisecond)},
 	} {
 		t.Run(disk.name, func(t *testing.T) {
-			others := rabbitTargets(rabbits, disk.wrap)
+			others := append(rabbitTargets(rabbits, disk.wrap), minimalTarget(t, size, disk.wrap))
 			targets := []shapeTarget{understudyTarget(t, size, disk.wrap, "durable")}
 			if *shapeClass != "" {
 				targets = append(targets, understudyTarget(t, size, disk.wrap, *shapeClass))
@@ -84,8 +103,8 @@ func rabbitTargets(rabbits []*harness.RabbitMQ, wrap []string) []shapeTarget {
 		}
 	}
 	return []shapeTarget{
-		{name: "RabbitMQ, classic", url: rabbits[0].URL},
-		{name: "RabbitMQ, quorum", url: rabbits[0].URL, arguments: quorum},
+		{name: classicColumn, url: rabbits[0].URL},
+		{name: quorumColumn, url: rabbits[0].URL, arguments: quorum},
 	}
 }
 
@@ -133,7 +152,11 @@ func shapeTable(t *testing.T, chosen []shape, targets []shapeTarget) string {
 	for _, target := range targets {
 		fmt.Fprintf(&table, " %s |", target.name)
 	}
-	fmt.Fprintf(&table, " Null broker |\n|---|---|%s---|\n", strings.Repeat("---|", len(targets)))
+	table.WriteString(" Null broker |")
+	for _, ratio := range shapeRatios {
+		fmt.Fprintf(&table, " %s |", ratio.title)
+	}
+	fmt.Fprintf(&table, "\n|---|---|%s---|\n", strings.Repeat("---|", len(targets)+len(shapeRatios)))
 	for _, s := range chosen {
 		t.Run(s.name, func(t *testing.T) {
 			// A null broker never forgets a consumer, so each shape needs a new one.
@@ -142,6 +165,13 @@ func shapeTable(t *testing.T, chosen []shape, targets []shapeTarget) string {
 			fmt.Fprintf(&table, "| %s | %s |", s.name, s.step)
 			for _, column := range times {
 				fmt.Fprintf(&table, " %s |", medianCell(column))
+			}
+			byName := map[string][]time.Duration{}
+			for i, target := range targets {
+				byName[target.name] = times[i]
+			}
+			for _, ratio := range shapeRatios {
+				fmt.Fprintf(&table, " %s |", ratioCell(byName[ratio.of], byName[ratio.to]))
 			}
 			table.WriteString("\n")
 		})
@@ -157,7 +187,9 @@ func (s shape) measure(t *testing.T, targets []shapeTarget) [][]time.Duration {
 	steps := make([]func(), len(targets))
 	for i, target := range targets {
 		prepare := s.prepare
-		if target.null {
+		if target.stores {
+			prepare = s.stored
+		} else if target.null {
 			prepare = s.floor
 		}
 		if prepare != nil && (target.arguments == nil || !s.noQuorum) {
@@ -199,6 +231,13 @@ func timeSteps(step func(), turn time.Duration) time.Duration {
 func medianTime(times []time.Duration) time.Duration {
 	slices.Sort(times)
 	return (times[(len(times)-1)/2] + times[len(times)/2]) / 2
+}
+
+func ratioCell(of, to []time.Duration) string {
+	if len(of) == 0 || len(to) == 0 {
+		return "n/a"
+	}
+	return fmt.Sprintf("%.2f", float64(medianTime(of))/float64(medianTime(to)))
 }
 
 // medianCell formats the median in milliseconds, with at least two significant digits.

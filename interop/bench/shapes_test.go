@@ -16,6 +16,7 @@ type shape struct {
 	name, step string
 	prepare    preparation
 	floor      preparation // the equivalent for the null broker; nil if there is none
+	stored     preparation // the equivalent for the minimal broker; nil if there is none
 	noQuorum   bool        // the shape uses temporary queues, or its library's default type
 }
 
@@ -23,8 +24,11 @@ type shape struct {
 type preparation func(shapeClient) (step func())
 
 var shapes = []shape{
-	{name: "rpc", step: "a request and its reply", prepare: shapeClient.rpc, floor: shapeClient.rpc},
-	{name: "worker", step: "100 jobs with a prefetch of 1", prepare: shapeClient.worker, floor: roundTrips(shapeBatch)},
+	{name: "rpc", step: "a request and its reply", prepare: shapeClient.rpc, floor: shapeClient.rpc, stored: commits(2)},
+	{
+		name: "worker", step: "100 jobs with a prefetch of 1",
+		prepare: shapeClient.worker, floor: roundTrips(shapeBatch), stored: commits(shapeBatch),
+	},
 	{name: "poll", step: "an empty `basic.get`", prepare: shapeClient.poll, floor: roundTrips(1)},
 	{name: "channel", step: "open a channel, publish, close it", prepare: shapeClient.channel, floor: roundTrips(2)},
 	{name: "churn", step: "connect, redeclare, publish, close", prepare: shapeClient.churn, floor: shapeClient.churnFloor},
@@ -32,7 +36,7 @@ var shapes = []shape{
 	{name: "fanout", step: "100 messages to 100 queues", prepare: shapeClient.fanout, floor: shapeClient.fanout, noQuorum: true},
 	{name: "celery", step: "a Celery task and its result", prepare: shapeClient.celery, noQuorum: true},
 	// This shape comes last, because its deferred disk writes would slow the next one.
-	{name: "64KiB", step: "100 messages of 64 KiB", prepare: shapeClient.large, floor: shapeClient.large},
+	{name: "64KiB", step: "100 messages of 64 KiB", prepare: shapeClient.large, floor: shapeClient.large, stored: shapeClient.largeStored},
 }
 
 const (
@@ -173,6 +177,47 @@ func roundTrips(n int) preparation {
 	return func(c shapeClient) func() {
 		_, ch := c.connect()
 		return func() { c.repeatQos(ch, n) }
+	}
+}
+
+// commits is the floor of a shape that waits for n commits, one after the other. Each is a confirm of the minimal broker.
+func commits(n int) preparation {
+	return func(c shapeClient) func() {
+		_, ch := c.connect()
+		must(c.t, ch.Confirm(false))
+		return func() {
+			for range n {
+				c.store(ch, "", smallMessage, 1)
+			}
+		}
+	}
+}
+
+// largeStored waits for the confirms and the deliveries. The minimal broker delivers a message while it is still syncing it.
+func (c shapeClient) largeStored() func() {
+	_, ch := c.connect()
+	must(c.t, ch.Confirm(false))
+	queue, job := c.queue(ch), amqp.Publishing{Body: make([]byte, 64<<10)}
+	deliveries := c.consume(ch, queue, true)
+	return func() {
+		c.store(ch, queue, job, shapeBatch)
+		for range shapeBatch {
+			c.receive(deliveries)
+		}
+	}
+}
+
+// store publishes a message n times, and waits for the last confirm.
+func (c shapeClient) store(ch *amqp.Channel, queue string, m amqp.Publishing, n int) {
+	for range n - 1 {
+		c.publish(ch, "", queue, m)
+	}
+	confirm, err := ch.PublishWithDeferredConfirm("", queue, false, false, m)
+	must(c.t, err)
+	select {
+	case <-confirm.Done():
+	case <-c.timeout:
+		c.t.Fatalf("%s did not confirm a message", c.name)
 	}
 }
 
