@@ -60,7 +60,8 @@ type boundedBody struct {
 
 func (b *boundedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	if b.bytesLeft -= n; b.bytesLeft < 0 {
+	b.bytesLeft -= n
+	if b.bytesLeft < 0 {
 		return 0, ErrTooLarge
 	}
 	return n, err
