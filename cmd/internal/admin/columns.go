@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"net/url"
 	"strings"
 )
@@ -39,7 +41,6 @@ func (c columns) add(path string) {
 // pick removes the other fields from a valid JSON value, and from each element of a list.
 func (c columns) pick(value json.RawMessage) any {
 	var list []json.RawMessage
-	var object map[string]json.RawMessage
 	switch {
 	case c == nil:
 	case value[0] == '[' && json.Unmarshal(value, &list) == nil:
@@ -48,16 +49,26 @@ func (c columns) pick(value json.RawMessage) any {
 			picked[i] = c.pick(element)
 		}
 		return picked
-	case value[0] == '{' && json.Unmarshal(value, &object) == nil:
-		picked := make(map[string]any, len(c))
-		for name, member := range object {
-			if inner, selected := c[name]; selected {
-				picked[name] = inner.pick(member)
-			}
-		}
-		return picked
+	case value[0] == '{':
+		return c.pickMembers(value)
 	}
 	return value
+}
+
+// pickMembers copies only the selected members of an object, because a listing selects few of a row's many.
+func (c columns) pickMembers(object []byte) map[string]any {
+	picked := make(map[string]any, len(c))
+	d := jsontext.NewDecoder(bytes.NewBuffer(object), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	_, _ = d.ReadToken() // the object is valid, so no read fails
+	for d.PeekKind() == '"' {
+		token, _ := d.ReadToken()
+		name := token.String()
+		member, _ := d.ReadValue()
+		if inner, selected := c[name]; selected {
+			picked[name] = inner.pick(json.RawMessage(member.Clone()))
+		}
+	}
+	return picked
 }
 
 // chosen returns the selected columns of a row.
