@@ -179,6 +179,7 @@ func TestGroupsThatAreAddedAroundAFailoverAreReplicatedFencedAndRejoined(t *test
 		ready(t, former)
 		next := start(t, b)
 		ready(t, next)
+		change(t, former, `PUT /api/global-parameters/replication-mode {"value":{"link-confirm":"async"}}`)
 		addVhost(t, former, "replicated")
 		send(t, nodetest.InVhost(t, former, "replicated"), "work", "kept")
 		replicated(t, []*Node{former}, []*Node{next})
