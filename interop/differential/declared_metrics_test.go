@@ -51,6 +51,7 @@ var metricDeclarations = []struct {
 	{"Messages published to a queue", otherValue, `queue_(exchange_)?messages_published_total\{queue=full,`},
 	{"Stream consumers", onlyTheirs, `channel_\w+\{queue=history,`},
 	{"Stream consumers", otherValue, `queue_messages_(delivered_ack|acked)_total\{queue=history,`},
+	{"Stream consumers", onlyOurs, `channel_messages_(delivered_ack|acked)_total\{queue=history,`},
 	{"Open transactions", twoMore, `(exchange|channel)_messages_published_total\{(exchange=events,|\})`},
 	{"Open transactions", higher, `channel_messages_unacked`},
 	{"Logins", otherValue, `auth_attempts_(succeeded_)?total\{protocol=http`},
