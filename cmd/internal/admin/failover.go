@@ -73,14 +73,17 @@ func (h *Handler) failoverForbidsStop() string {
 // standbyTimeout is how long the answer to a change waits for the standby.
 const standbyTimeout = 10 * time.Second
 
-// recordTimeout is how long the routes of siteOnly wait for the replication of their records.
+// recordTimeout is how long the routes of withoutStandby wait for the replication of their records.
 const recordTimeout = time.Second
 
-// siteOnly are the routes whose changes are not replicated, and so do not wait for the standby.
-// Some of them are needed to repair replication.
-var siteOnly = []string{
-	"/api/backup/download",
-	"/api/link/", "/api/cluster/", "/api/rebalance/", "/api/upgrade/", "/api/encryption/", "/api/connections/", "/api/auth/", "/api/node/",
+// withoutStandby are the prefixes of the routes that succeed although a synchronous standby is away.
+// If the repairs waited for the standby, nobody could end its outage.
+var withoutStandby = []string{
+	"/api/link/",           // repairs the replication, or ends it
+	"/api/cluster/",        // repairs the nodes and settings that the replication needs
+	"/api/node/",           // lifts an alarm, or stops a node
+	"/api/backup/download", // changes nothing, and saves what the standby lacks
+	"/api/auth/",           // changes nothing
 }
 
 var errUnreplicated = errors.New("the change was made on this site, but the standby does not have it yet, so a failover would undo it: " +
@@ -121,15 +124,15 @@ func (h *Handler) replicated(next http.Handler) http.Handler {
 }
 
 func (h *Handler) awaitReplication(r *http.Request) error {
-	local := slices.ContainsFunc(siteOnly, func(prefix string) bool { return strings.HasPrefix(r.URL.EscapedPath(), prefix) })
+	exempt := slices.ContainsFunc(withoutStandby, func(prefix string) bool { return strings.HasPrefix(r.URL.EscapedPath(), prefix) })
 	timeout := standbyTimeout
-	if local {
+	if exempt {
 		timeout = recordTimeout
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
 	switch err := h.o.Cluster.AwaitRecords(ctx); {
-	case local:
+	case exempt:
 		_ = h.o.Failover.AwaitStandby(ctx) // otherwise the record follows later
 	case err != nil:
 		return api.Unavailable{Err: errUnrecorded}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -35,5 +36,58 @@ func TestAChangeThatTheStandbyLacksIsNoSuccess(t *testing.T) {
 		if w.Code != c.want || strings.Contains(w.Body.String(), "content") != (c.want != 503) {
 			t.Errorf("%+v: %d %s", c, w.Code, w.Body)
 		}
+	}
+}
+
+// The list is exact, so that a new route does not escape the audit log's guarantee by its prefix alone.
+func TestOnlyRepairsAndReadsSucceedWithoutTheStandby(t *testing.T) {
+	want := []string{
+		"DELETE /api/cluster/members/{id}",
+		"DELETE /api/cluster/members/{id}/drain",
+		"DELETE /api/cluster/moves/{id}",
+		"DELETE /api/link/readers/{name}",
+		"DELETE /api/link/switchover",
+		"POST /api/auth/explain",
+		"POST /api/auth/hash_password/{password}",
+		"POST /api/backup/download",
+		"POST /api/backup/download/receipt",
+		"POST /api/cluster/members",
+		"POST /api/cluster/members/{id}/drain",
+		"POST /api/cluster/members/{id}/promote",
+		"POST /api/cluster/moves",
+		"POST /api/cluster/settings/reload",
+		"POST /api/cluster/transfer-leader",
+		"POST /api/link/drill",
+		"POST /api/link/failover/claim",
+		"POST /api/link/failover/disable",
+		"POST /api/link/failover/enable",
+		"POST /api/link/failover/pause",
+		"POST /api/link/failover/reset",
+		"POST /api/link/failover/resume",
+		"POST /api/link/invitations",
+		"POST /api/link/promote",
+		"POST /api/link/publishes",
+		"POST /api/link/rejoin",
+		"POST /api/link/standby/unpair",
+		"POST /api/link/switchover",
+		"POST /api/node/stop",
+		"PUT /api/cluster/balance",
+		"PUT /api/cluster/log-level",
+		"PUT /api/node/alarm-limits",
+	}
+	h := (&fake{}).handler()
+	h.o.Failover = absentStandby{}
+	succeed := h.replicated(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }))
+	var got []string
+	for _, x := range h.securedRoutes() {
+		w := httptest.NewRecorder()
+		succeed.ServeHTTP(w, httptest.NewRequest(x.method, x.path, nil))
+		if x.method != http.MethodGet && w.Code != http.StatusServiceUnavailable {
+			got = append(got, x.method+" "+x.path)
+		}
+	}
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
+		t.Errorf("these routes succeed without the standby:\n%s", strings.Join(got, "\n"))
 	}
 }
