@@ -120,15 +120,15 @@ func (d *deployment) prepare(section string) {
 		return
 	case "by-hand#add-backups-a-standby-and-a-witness":
 		d.startWitness(d.witness)
-	case "standby#set-up-a-standby":
+	case "by-hand#set-up-a-standby":
 		d.provision(nodesOf(d.standby)...)
 	case "operate#add-a-node":
 		d.addFourthNode(d.primary)
 	case "failover#replace-the-witness":
 		d.startWitness(d.spareWitness)
-	case "disaster#rebuild-a-site-from-one-node":
+	case "by-hand#rebuild-a-site-from-one-node":
 		d.provision(d.primary+"2", d.primary+"3")
-	case "disaster#only-a-backup-is-left":
+	case "by-hand#only-a-backup-is-left":
 		d.provision(nodesOf(d.primary)...)
 	}
 	if slices.Contains(sentToStandby, section) {

@@ -28,7 +28,7 @@ func TestEveryProcedureWorksOnTheFullDeployment(t *testing.T) {
 	d.performAll(t, checked)
 }
 
-// The page's opening steps name the witness before the first start. Its backups go to S3, and these to a directory.
+// The page offers to name the witness before the first start.
 func TestAPairIsDeployedByHandWithoutARestart(t *testing.T) {
 	all, err := pages()
 	if err != nil {
@@ -41,6 +41,6 @@ func TestAPairIsDeployedByHandWithoutARestart(t *testing.T) {
 	d.provision(nodesOf(d.primary)...)
 	d.sectionFrom(deploy, startStep)
 	d.send()
-	d.perform(procedure{sections: []string{"standby#set-up-a-standby", "failover#enable-it", "backup#back-up"}})
+	d.perform(procedure{sections: []string{"by-hand#set-up-a-standby", "failover#enable-it", "by-hand#back-up"}})
 	d.checkProtected()
 }

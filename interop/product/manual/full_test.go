@@ -25,7 +25,11 @@ var fullProcedures = []procedure{
 		given:    func(d *deployment) { d.followOn(nodesOf(d.standby), "sh", "systemctl stop understudy") },
 		sections: []string{"failover#remove-the-standby", "disaster#return-to-a-protected-pair"},
 	},
-	{name: "a mistake in one vhost", given: (*deployment).deleteOrders, sections: []string{"disaster#a-mistake-in-one-vhost"}},
+	{
+		name:     "a mistake in one vhost",
+		given:    (*deployment).deleteOrders,
+		sections: []string{"backup#restore-one-vhost", "backup#move-the-messages-back"},
+	},
 	{name: "a mistake in the whole cluster", given: (*deployment).deleteOrders, sections: []string{"backup#restore-a-pair"}},
 	{name: "witness lost", given: func(d *deployment) { d.destroy(d.witness) }, sections: []string{"disaster#the-witness-is-lost"}},
 	{
@@ -46,21 +50,21 @@ var fullProcedures = []procedure{
 			d.failOver()
 			d.destroy(nodesOf(d.standby)...)
 		},
-		sections: []string{"disaster#only-a-fenced-former-primary-is-left"},
+		sections: []string{"disaster#only-a-former-primary-is-left"},
 	},
-	{name: "one node of the primary", given: (*deployment).keepOneNode, sections: []string{"disaster#from-a-node-of-the-primary"}},
+	{name: "one node of the primary", given: (*deployment).keepOneNode, sections: []string{"by-hand#from-a-node-of-the-primary"}},
 	{
 		name: "one node of the standby",
 		given: func(d *deployment) {
 			d.exchangeSites()
 			d.keepOneNode()
 		},
-		sections: []string{"disaster#from-a-node-of-the-standby"},
+		sections: []string{"by-hand#from-a-node-of-the-standby"},
 	},
 	{
 		name:     "set-aside data only",
 		given:    (*deployment).loseAllAfterARejoin,
-		sections: []string{"disaster#only-the-data-that-a-rejoin-set-aside-is-left"},
+		sections: []string{"disaster#undo-a-rejoin"},
 	},
 	{
 		name: "backup only",
@@ -68,7 +72,7 @@ var fullProcedures = []procedure{
 			d.restoreFlags = "--backup " + d.awaitBackup().Backup
 			d.destroy(append(nodesOf(d.standby), nodesOf(d.primary)...)...)
 		},
-		sections: []string{"disaster#only-a-backup-is-left"},
+		sections: []string{"by-hand#only-a-backup-is-left"},
 	},
 	// A cluster never uses a node's id twice, and the pages show the ids 1 to 3, so these come last.
 	{name: "add and retire a standby node", given: func(d *deployment) {

@@ -13,12 +13,12 @@ var deploymentPages = []string{"declared", "by-hand", "production", "backup", "s
 // failover. They need no witness.
 var basicProcedures = []procedure{
 	{name: "deploy", sections: []string{"by-hand#deploy-three-nodes"}, then: (*deployment).send},
-	{name: "add tokens", sections: []string{"standby#tokens-and-certificates"}},
-	{name: "back up", sections: []string{"backup#back-up", "backup#take-a-single-backup"}},
-	{name: "restore", sections: []string{"backup#restore"}},
-	{name: "end the backups", sections: []string{"backup#turn-automatic-backups-off"}},
-	{name: "add a standby", sections: []string{"standby#set-up-a-standby"}, then: func(d *deployment) { d.awaitVoters(d.standby) }},
-	{name: "drill", sections: []string{"standby#synchronous-replication", "standby#drills"}},
+	{name: "add tokens", sections: []string{"by-hand#tokens-and-certificates"}},
+	{name: "back up", sections: []string{"by-hand#back-up", "backup#back-up", "backup#take-a-single-backup"}},
+	{name: "restore", sections: []string{"by-hand#restore-a-cluster"}},
+	{name: "end the backups", sections: []string{"by-hand#turn-automatic-backups-off"}},
+	{name: "add a standby", sections: []string{"by-hand#set-up-a-standby"}, then: func(d *deployment) { d.awaitVoters(d.standby) }},
+	{name: "drill", sections: []string{"by-hand#set-the-replication-mode", "standby#drills"}},
 	{name: "switch over", sections: []string{"standby#switchover", "standby#failback"}},
 	{
 		name: "fail over",
