@@ -225,7 +225,7 @@ verify: ## check the signature and files of the release in dist/ or DIST: make v
 govulncheck: build ## check the binary for known vulnerabilities; VULNDB=file:///DIR for a local database
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 $(if $(VULNDB),-db "$(VULNDB)") -mode binary bin/understudy
 
-# The long targets. cmd/internal/testing/runner/table.go lists their suites, and docs/develop.md their variables.
+# The long targets. cmd/internal/testing/runner/table.go lists their suites, and CONTRIBUTING.md their variables.
 RUNNER = GO=$(GO) exec bin/runner $@ $(if $(JOBS),-jobs=$(JOBS)) $(if $(SEED),-seed=$(SEED))
 SUITES = $(RUNNER) -only='$(ONLY) $(CLIENT)' -runs=$(RUNS) $(if $(LIST),-list=$(LIST))
 

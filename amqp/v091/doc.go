@@ -10,7 +10,7 @@
 // tags written on this connection and the names of server-named queues, and reports the session's
 // status to the client (status.go, announce.go).
 //
-// An exact session continues at the very frame (exact_*.go, docs/exact-resume.md).
+// An exact session continues at the very frame (exact_*.go, amqp/sidecar/PROTOCOL.md).
 //
 // endpoint.Conn drives two halves, which do no I/O:
 //

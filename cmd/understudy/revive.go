@@ -65,7 +65,7 @@ func (c *client) confirmRevival(in io.Reader, named string, p *api.LinkPlan) err
 func printRevival(out io.Writer, p api.Promotion) error {
 	_, err := fmt.Fprintf(out, "cluster %s was revived\n%s\n"+
 		"It has no standby now. If the setting sites lists the other site, start that with empty data directories. "+
-		"Otherwise run understudy standby unpair, and set up a standby as in docs/standby.md.\n",
+		"Otherwise run understudy standby unpair, and set up a standby as in docs/by-hand.md.\n",
 		p.Cluster, recoveryPoint(p.CompleteUntil))
 	return err
 }

@@ -87,7 +87,7 @@ func (r Run) reportTurns() {
 	case fingerprint():
 		fmt.Println("replay: this run has repeated the earlier one, turn for turn")
 	default:
-		fmt.Printf("replay: this run DID NOT REPEAT the one with fingerprint %s; see docs/testing.md\n", *fingerprintFlag)
+		fmt.Printf("replay: this run DID NOT REPEAT the one with fingerprint %s; see CONTRIBUTING.md\n", *fingerprintFlag)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/internal/rawclient"
 )
 
-// exactClient speaks enough of docs/exact-resume.md to continue a session that another process has begun, which
+// exactClient speaks enough of amqp/sidecar/PROTOCOL.md to continue a session that another process has begun, which
 // a sidecar cannot do. After an error, its methods do nothing.
 type exactClient struct {
 	frames *rawclient.Frames

@@ -1,4 +1,4 @@
-// Package exact encodes the frames of the exact resume, an extension of AMQP 0-9-1. docs/exact-resume.md
+// Package exact encodes the frames of the exact resume, an extension of AMQP 0-9-1. amqp/sidecar/PROTOCOL.md
 // specifies them.
 //
 // Guarantees: decoding never panics, and allocates no more than a multiple of its input. It ignores bytes

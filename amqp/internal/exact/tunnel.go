@@ -3,7 +3,7 @@ package exact
 import "github.com/understudy-mq/understudy/amqp/v091/wire"
 
 // This file has the frames of a tunnel: a connection that carries the session of a client whose protocol ends at the
-// sidecar. docs/exact-resume.md lists them.
+// sidecar. amqp/sidecar/PROTOCOL.md lists them.
 
 // PropertyTunnel is the server property with the newest version of tunnels that a node has.
 const PropertyTunnel = "x-exact-tunnel"

@@ -81,7 +81,7 @@ var purposes = map[string]string{
 	"/api/link/drill/report":            "the report of this node's last drill (test failover)",
 	"/api/link/modes":                   "the replication mode of each vhost, and the mode that is in force",
 	"/api/link/pair":                    "the keys and replication addresses that this cluster has recorded by pairing",
-	"/api/link/invitations":             "issues an [invitation](standby.md#set-up-a-standby) for a standby",
+	"/api/link/invitations":             "issues an [invitation](by-hand.md#set-up-a-standby) for a standby",
 	"/api/link/protection":              "what the loss of the primary's site would cost now",
 	"/api/link/plan":                    "whether a switchover or failover is possible, and what it would lose",
 

@@ -208,7 +208,7 @@ func AppendFrame(b []byte, kind byte, channel uint16, payload []byte) []byte {
 	return append(append(appendHead(b, kind, channel, len(payload)), payload...), frameEnd)
 }
 
-// classExactResume is the class of the methods in docs/exact-resume.md, which Next does not decode.
+// classExactResume is the class of the methods in amqp/sidecar/PROTOCOL.md, which Next does not decode.
 const classExactResume = 0xF000
 
 // Next reads the next event. The end of the connection is an event too. It returns an error if

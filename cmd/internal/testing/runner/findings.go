@@ -60,7 +60,7 @@ func (f findings) err() error {
 	case len(f.Failed) > 0:
 		return fmt.Errorf("the simulation has failed; repeat its first failure with\n\t%s", f.Failed[0].Replay)
 	case 100*f.Repeated < repeatPercent*f.ranTwice():
-		return fmt.Errorf("fewer than %d %% of the seeds have repeated exactly; see docs/testing.md", repeatPercent)
+		return fmt.Errorf("fewer than %d %% of the seeds have repeated exactly; see CONTRIBUTING.md", repeatPercent)
 	case f.Passed == 0:
 		return errors.New("no seed has finished")
 	}

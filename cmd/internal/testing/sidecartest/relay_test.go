@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
-// The methods of the extension that the tests need, from docs/exact-resume.md.
+// The methods of the extension that the tests need, from amqp/sidecar/PROTOCOL.md.
 const (
 	idHello   wire.ID = 0xF000<<16 | 1
 	idResumed wire.ID = 0xF000<<16 | 4

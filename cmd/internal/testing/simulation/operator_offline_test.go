@@ -61,7 +61,7 @@ func (d *disasterRun) anyRestore(_ *Node, random *rand.Rand) string {
 	return "--backup " + b.ID + " --at " + at.Format(time.RFC3339Nano)
 }
 
-// restore follows "Restore" in docs/backup.md at a node's site. It announces the loss of everything
+// restore follows "Restore a cluster" in docs/by-hand.md at a node's site. It announces the loss of everything
 // after the recovery point. Only without automatic failover may another site then confirm too.
 func (d *disasterRun) restore(at *Node, line commandLine) error {
 	when, _ := time.Parse(time.RFC3339Nano, line.value("--at")) // the zero time is the latest

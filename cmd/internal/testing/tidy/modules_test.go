@@ -12,11 +12,11 @@ import (
 	"golang.org/x/mod/modfile"
 )
 
-// dependency is a row of the table of dependencies in docs/develop.md: | `module` | reason |
+// dependency is a row of the table of dependencies in CONTRIBUTING.md: | `module` | reason |
 var dependency = regexp.MustCompile("(?m)^\\| `([a-z0-9.-]+/[^`]+)` \\| (.+) \\|$")
 
 func TestEveryDirectDependencyHasItsReasonInTheDocuments(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(rootDir, "docs", "develop.md"))
+	page, err := os.ReadFile(filepath.Join(rootDir, "CONTRIBUTING.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,12 +27,12 @@ func TestEveryDirectDependencyHasItsReasonInTheDocuments(t *testing.T) {
 	used := usedModules(t)
 	for m := range used {
 		if !given[m] {
-			t.Errorf("%s is imported or a tool, but docs/develop.md gives no reason for it", m)
+			t.Errorf("%s is imported or a tool, but CONTRIBUTING.md gives no reason for it", m)
 		}
 	}
 	for m := range given {
 		if !used[m] {
-			t.Errorf("docs/develop.md gives a reason for %s, which nothing imports", m)
+			t.Errorf("CONTRIBUTING.md gives a reason for %s, which nothing imports", m)
 		}
 	}
 }

@@ -60,7 +60,7 @@ var rules = []rule{
 var olderRelease = Row{
 	ID: "older-release", From: "before " + feature.FloorRelease, Verdict: Applies, Objects: []string{},
 	Have: "a release older than " + feature.FloorRelease,
-	Do: "Work through the changelog's older tables. Then stop the cluster, back it up, and upgrade all nodes. " +
+	Do: "Work through the changelog's older steps. Then stop the cluster, back it up, and upgrade all nodes. " +
 		"There is no way back.",
 	Because: "A rolling upgrade works only from " + feature.FloorRelease + ".",
 }
