@@ -54,10 +54,9 @@ type ParameterInfo struct{ Name, Value string }
 // Parameters lists the cluster-wide parameters by name, without the audit log.
 func (t *Tables) Parameters() (list []ParameterInfo) {
 	from, to := t.auditRange()
-	for _, p := range slices.Concat(t.parameters[:from], t.parameters[to:]) {
-		if p.Vhost == "" {
-			list = append(list, ParameterInfo{p.Name, p.Value})
-		}
+	end, _ := search(t.parameters, "\x00", "", "") // the vhosts' parameters follow
+	for _, p := range slices.Concat(t.parameters[:from], t.parameters[to:end]) {
+		list = append(list, ParameterInfo{p.Name, p.Value})
 	}
 	return list
 }

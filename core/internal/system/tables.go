@@ -111,6 +111,16 @@ func withdraw[T Row](e *Editor, list []T, is func(T) bool) []T {
 	})
 }
 
+// withdrawOf is withdraw for the rows with one first name. It does not visit the others.
+func withdrawOf[T named](e *Editor, list []T, first string, is func(T) bool) []T {
+	from, _ := search(list, first, "", "")
+	to, _ := search(list, first+"\x00", "", "")
+	kept := withdraw(e, list[from:to], is)
+	return slices.Delete(list, from+len(kept), to)
+}
+
+func anyRow[T Row](T) bool { return true }
+
 // EachRow visits every row of the tables.
 func EachRow(t *Tables, visit func(Row)) {
 	if t.accessVersion.Version > 0 {

@@ -197,9 +197,9 @@ func (e *Editor) applyUserDelete(x *entry.UserDelete) {
 	if u == nil {
 		return
 	}
-	e.users = withdraw(e, e.users, func(u *user) bool { return u.Name == x.Name })
-	e.permissions = withdraw(e, e.permissions, func(p *permission) bool { return p.User == x.Name })
-	e.topicPermissions = withdraw(e, e.topicPermissions, func(p *topicPermission) bool { return p.User == x.Name })
+	e.users = withdrawOf(e, e.users, x.Name, anyRow)
+	e.permissions = withdrawOf(e, e.permissions, x.Name, anyRow)
+	e.topicPermissions = withdrawOf(e, e.topicPermissions, x.Name, anyRow)
 	e.changedAccess()
 	e.Answer(entry.KindUserDelete, x.Request, Done, "")
 }
@@ -241,9 +241,7 @@ func (e *Editor) applyPermissionClear(x *entry.PermissionClear) {
 	if e.user(entry.KindPermissionClear, x.Request, x.User) == nil {
 		return
 	}
-	e.permissions = withdraw(e, e.permissions, func(p *permission) bool {
-		return p.User == x.User && p.Vhost == x.Vhost
-	})
+	e.permissions = withdrawOf(e, e.permissions, x.User, func(p *permission) bool { return p.Vhost == x.Vhost })
 	e.changedAccess()
 	e.Answer(entry.KindPermissionClear, x.Request, Done, "")
 }
@@ -267,8 +265,8 @@ func (e *Editor) applyTopicPermissionClear(x *entry.TopicPermissionClear) {
 	if e.user(entry.KindTopicPermissionClear, x.Request, x.User) == nil {
 		return
 	}
-	e.topicPermissions = withdraw(e, e.topicPermissions, func(p *topicPermission) bool {
-		return p.User == x.User && p.Vhost == x.Vhost && (x.Exchange == "" || p.Exchange == x.Exchange)
+	e.topicPermissions = withdrawOf(e, e.topicPermissions, x.User, func(p *topicPermission) bool {
+		return p.Vhost == x.Vhost && (x.Exchange == "" || p.Exchange == x.Exchange)
 	})
 	e.changedAccess()
 	e.Answer(entry.KindTopicPermissionClear, x.Request, Done, "")

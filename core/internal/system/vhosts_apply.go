@@ -86,7 +86,7 @@ func (e *Editor) leaveTombstone(r *registered) {
 	if s.tombstones > e.TombstonesMax {
 		e.forgetTombstone(s.oldestTombstone())
 	}
-	e.parameters = withdraw(e, e.parameters, func(p *parameter) bool { return p.Vhost == r.ID })
+	e.parameters = withdrawOf(e, e.parameters, r.ID, anyRow)
 }
 
 // withdrawPermissions removes all permissions in the vhost of a name.
