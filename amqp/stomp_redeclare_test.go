@@ -1,6 +1,10 @@
 package amqp_test
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/understudy-mq/understudy/internal/stomptest"
+)
 
 func TestSTOMPDeclaresAQueueAgainWheneverItCanHaveGone(t *testing.T) {
 	withSTOMP(t, func(r *stompRig) {
@@ -20,5 +24,28 @@ func TestSTOMPDeclaresAQueueAgainWheneverItCanHaveGone(t *testing.T) {
 
 		c.do(stompSubscribe("1", "page", "x-max-length:1"), leave, stompSend("page", "a"), stompSend("page", "b"))
 		r.holds("page 1 0")
+	})
+}
+
+func TestSTOMPGivesNoReceiptForAQueueThatHasGone(t *testing.T) {
+	withSTOMP(t, func(r *stompRig) {
+		c, other := r.connect(), r.connect()
+		remove := []stomptest.Frame{stompSubscribe("1", "/amq/queue/page"), stompFrame("UNSUBSCRIBE", "id:1")}
+		c.do(stompSend("stays", ""), stompSend("page", "", "auto-delete:true", "x-max-length:1"))
+		other.do(remove...)
+		c.post(stompSend("stays", "", "receipt:1"), stompSend("page", "", "receipt:2"), stompSend("stays", "", "receipt:3"))
+		c.replies("RECEIPT map[receipt-id:1", "Message rejected receipt-id:2", "RECEIPT map[receipt-id:3")
+		c.do(stompSend("page", "again"), stompSend("page", "the first headers still apply"))
+		r.holds("page 1 0", "stays 3 0")
+
+		other.do(remove...)
+		c.post(stompSend("page", "without a receipt"))
+		r.holds("stays 3 0")
+		c.do(stompSend("page", "later"))
+		r.holds("page 1 0", "stays 3 0")
+
+		other.do(remove...)
+		c.post(stompFrame("BEGIN", "transaction:t"), stompSend("page", "", "transaction:t"), stompFrame("COMMIT", "transaction:t"))
+		c.replies("is unroutable", "EOF")
 	})
 }

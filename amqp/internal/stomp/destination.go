@@ -137,16 +137,17 @@ func declaration(f *frame, d destination, name string) *entry.QueueDeclare {
 
 // declaredQueue is a connection's declaration of the queue of a /queue destination.
 type declaredQueue struct {
-	command entry.QueueDeclare
-	left    bool // a subscription to the queue has ended since, which may have deleted the queue
+	command  entry.QueueDeclare
+	left     bool   // a subscription to the queue has ended since, which may have deleted the queue
+	returned uint64 // shared.returned at the declaration
 }
 
 // ensureQueue declares the queue of a /queue destination at the connection's first use, so that
 // later frames need not repeat its arguments. It declares the queue again for each subscription, and
-// after the end of one, because the queue may be gone. It fails if any header has been found invalid.
+// after the end of one or a returned SEND, because the queue may be gone. It fails if any header has been found invalid.
 func (r *receiver) ensureQueue(f *frame, d destination, channel uint16) *fault {
-	earlier := r.declared[d.key]
-	if d.prefix != toQueue || (earlier != nil && !earlier.left && f.command == "SEND") {
+	earlier, returned := r.declared[d.key], r.returned.Load()
+	if d.prefix != toQueue || (earlier != nil && !earlier.left && earlier.returned == returned && f.command == "SEND") {
 		return f.invalid
 	}
 	if session.CleanName(d.key) != d.key { // the declare would drop them, and the message would miss its queue
@@ -163,7 +164,7 @@ func (r *receiver) ensureQueue(f *frame, d destination, channel uint16) *fault {
 	}
 	delete(r.declared, d.key)
 	if len(r.declared) < declaredKept && len(x.Arguments) <= declaredBytesKept {
-		r.declared[x.Name] = &declaredQueue{command: x}
+		r.declared[x.Name] = &declaredQueue{command: x, returned: returned}
 	}
 	x.Channel = channel
 	x.NoWait = true

@@ -38,6 +38,7 @@ type shared struct {
 	opts      *endpoint.Options
 	replies   replies
 	delivered atomic.Uint64 // deliveries sent that the client is to settle
+	returned  atomic.Uint64 // SENDs to a /queue destination that have found no queue
 }
 
 // receiver turns the client's frames into commands. It belongs to the reading goroutine.

@@ -62,7 +62,7 @@ func (r *receiver) publish(channel uint16, d destination, properties, body []byt
 		Body:       body,
 	}
 	inPieces := session.SplitBody(r.session, channel, rec)
-	r.session.Publish(channel, false, inPieces, rec)
+	r.session.Publish(channel, d.prefix == toQueue, inPieces, rec) // mandatory, because the queue may have gone since its declare
 }
 
 // replyQueue returns the name of the queue for a /temp-queue destination. The first use declares it

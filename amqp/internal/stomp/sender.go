@@ -24,6 +24,7 @@ type sender struct {
 	closed    bool
 
 	arrived       [resultKinds]uint64
+	answered      uint64                   // 1 between the return of a SEND and its confirm, and otherwise 0
 	subscriptions map[string]*subscription // by consumer tag
 	created       string                   // the new queue of a subscription that has no consumer yet
 	reports       endpoint.Reports
@@ -126,7 +127,12 @@ func (s *sender) event(e *session.Event) {
 	case core.EffectDelivered:
 		s.deliver(e)
 	case core.EffectConfirmed, core.EffectNacked:
-		s.arrive(confirmed, uint64(e.Count), e)
+		s.arrive(confirmed, uint64(e.Count)-s.answered, e)
+		s.answered = 0
+	case core.EffectReturned: // never of a transaction, whose commit fails instead
+		s.returned.Add(1)
+		s.arrive(confirmed, 1, e)
+		s.answered = 1
 	case core.EffectReply:
 		s.reply(e)
 	case core.EffectReading:
@@ -170,8 +176,8 @@ func (s *sender) arrive(kind result, count uint64, e *session.Event) {
 		switch {
 		case x.output == nil:
 			return
-		case x.kind == confirmed && e.Kind == core.EffectNacked:
-			rejection(x.output.(receipt), e.Name).send(s)
+		case x.kind == confirmed && (e.Kind == core.EffectNacked || e.Kind == core.EffectReturned):
+			rejection(x.output.(receipt), e).send(s)
 		default:
 			x.send(s)
 		}
@@ -179,9 +185,11 @@ func (s *sender) arrive(kind result, count uint64, e *session.Event) {
 }
 
 // rejection returns the error that replaces the receipt of a message which was not stored.
-func rejection(id receipt, queue string) *fault {
-	err := skipped("Message rejected", "queue '%s' has rejected the message: it is full, or has a duplicate", queue)
-	if queue == "" {
+func rejection(id receipt, e *session.Event) *fault {
+	err := skipped("Message rejected", "queue '%s' has rejected the message: it is full, or has a duplicate", e.Name)
+	if e.Kind == core.EffectReturned {
+		err.text = "the queue was deleted or has expired: send the message again, which declares it"
+	} else if e.Name == "" {
 		err.text = "the message is too old to be checked for duplicates"
 	}
 	err.about = header{"receipt-id", string(id)}
