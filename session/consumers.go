@@ -89,6 +89,13 @@ func (l *consumers) all(yield func(*consumer) bool) {
 	}
 }
 
+// queues returns the distinct queues of the consumers.
+func (l *consumers) queues() (names []string) {
+	visitUnlocked(&l.mu, l.all, func(c *consumer) { names = append(names, c.queue) })
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // revoked returns the consumers that may no longer read their queues. It evaluates the permission
 // once for each queue, and not at all if the permissions are unchanged since it last found none.
 func (l *consumers) revoked(a *auth.Access) (list []revocation) {

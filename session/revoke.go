@@ -2,6 +2,7 @@ package session
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"iter"
 	"maps"
@@ -105,6 +106,16 @@ func (b *Broker) Reauthorize() {
 			}
 		})
 	}
+}
+
+// RecheckReads ends the consumers whose read permission an auth.Authorizer has revoked. Such a revocation is not announced,
+// and a consumer causes no further check. RecheckReads makes one request at a time, so it delays no client.
+func (b *Broker) RecheckReads(ctx context.Context) {
+	b.eachSession(func(s *Session) {
+		if s.external != nil && ctx.Err() == nil {
+			s.external.lease.RecheckReads(s.vhost, s.consumers.queues)
+		}
+	})
 }
 
 // endsByChannel reports whether a lost read permission ends only the consumer's channel. That holds if each consumer

@@ -250,13 +250,16 @@ func (a *Access) Revision() Revision {
 }
 
 // StillReads returns "" if a consumer may continue to read a queue, or the text of a refusal. It
-// never blocks: the permission of an Authorizer lasts as long as the consumer.
+// never blocks: the permission of an Authorizer lasts until Lease.RecheckReads gets a denial.
 func (a *Access) StillReads(queue string) string {
 	g := a.grantIn(a.source.Load())
-	if g != nil && g.remote != nil {
+	switch {
+	case g == nil || g.remote == nil:
+		return a.refusal(g.check(Read, queue), Read, Queue, queue)
+	case g.remote.stillReads(queue):
 		return ""
 	}
-	return a.refusal(g.check(Read, queue), Read, Queue, queue)
+	return a.refusal(denied, Read, Queue, queue)
 }
 
 // UserID is Registry.UserID for the user at its login. a may be nil.

@@ -18,7 +18,7 @@
 //
 // Concurrency: Authenticator, Registry, Lease and Throttle are safe from any goroutine. An Access
 // belongs to one goroutine, unless a method says otherwise. For a user with an Authorizer,
-// EnterWith and the checks on that goroutine may block; the methods for any goroutine never do.
+// EnterWith and the checks on that goroutine may block; of the methods for any goroutine, only RecheckReads does.
 //
 // Not a supported API: the exported names exist for Understudy's own use, and may change.
 package auth

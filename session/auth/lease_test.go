@@ -92,3 +92,33 @@ func TestALeaseEndsAtItsLatestExpiry(t *testing.T) {
 		}
 	})
 }
+
+func TestARecheckRevokesOnlyTheDeniedReadsUntilTheyAreGrantedAgain(t *testing.T) {
+	refused, failure := "", error(nil)
+	remote := NewRemote(func(q Question) (bool, error) { return q.Kind == Vhost || q.Name != refused, failure })
+	lease := NewLease(&Identity{User: "u", Owner: "o", Grants: remote})
+	a, _ := (*Registry)(nil).EnterWith(lease, "/", nil)
+	notified := 0
+	defer lease.Watch(nil, func() { notified++ })()
+	recheck := func() { lease.RecheckReads("/", func() []string { return []string{"a", "b"} }) }
+	a.May(Read, Queue, "a")
+	before := a.Revision()
+
+	refused, failure = "a", errors.New("no response")
+	recheck()
+	if notified != 0 || a.StillReads("a") != "" {
+		t.Error("a failure has revoked the permission")
+	}
+	failure = nil
+	recheck()
+	if notified != 1 || a.Revision() == before || a.StillReads("a") == "" || a.StillReads("b") != "" {
+		t.Errorf("after a denial: %d notices, %q and %q", notified, a.StillReads("a"), a.StillReads("b"))
+	}
+	if a.May(Read, Queue, "a") == "" {
+		t.Error("a new consumer gets the cached permission")
+	}
+	refused = ""
+	if a.May(Read, Queue, "a") != "" || a.StillReads("a") != "" {
+		t.Error("the permission does not return")
+	}
+}

@@ -37,6 +37,7 @@ type Remote struct {
 
 	mu       sync.Mutex
 	vhosts   map[string]bool // the decisions about vhosts, which are final
+	revoked  map[string]bool // the queues that RecheckReads has found unreadable, until a later decision allows them
 	failure  error
 	failedAt time.Time
 }
@@ -95,7 +96,46 @@ func (r *Remote) ask(q Question) (bool, error) {
 	if q.Kind == Vhost {
 		r.vhosts[q.Vhost] = ok
 	}
+	if ok && q.Kind == Queue && q.Operation == Read {
+		delete(r.revoked, q.Name)
+	}
 	return ok, nil
+}
+
+// RecheckReads asks the user's Authorizer, if there is one, whether consumers may still read their queues. After a denial it
+// drops the cached decisions, and calls the watchers. A failure revokes nothing. RecheckReads may block.
+func (l *Lease) RecheckReads(vhost string, queues func() []string) {
+	r := l.Identity().Remote()
+	if r == nil {
+		return
+	}
+	revoked := map[string]bool{}
+	for _, queue := range queues() {
+		ok, err := r.authorize(Question{Vhost: vhost, Kind: Queue, Name: queue, Operation: Read})
+		if err != nil {
+			break
+		}
+		if !ok {
+			revoked[queue] = true
+		}
+	}
+	if len(revoked) == 0 {
+		return
+	}
+	r.mu.Lock()
+	r.revoked = revoked
+	r.mu.Unlock()
+	l.mu.Lock()
+	now := l.current.Load().external
+	l.set(now.who, now.ended)
+	l.mu.Unlock()
+	l.notify()
+}
+
+func (r *Remote) stillReads(queue string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !r.revoked[queue]
 }
 
 // In implements Grants. It returns nil if the Authorizer fails.

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// decisionLifetime is the time after which a session renews a decision of an Authorizer.
-	decisionLifetime = time.Minute
+	// DecisionLifetime is the time after which a session renews a decision of an Authorizer.
+	DecisionLifetime = time.Minute
 	// renewalWait is how long a session waits for a renewal. It then continues with the old decision.
 	renewalWait = 250 * time.Millisecond
 )
@@ -41,7 +41,7 @@ func (d *remoteDecisions) decide(q Question, reuseDenial bool) (bool, error) {
 	default:
 	}
 	if old, ok := d.known[q]; old.allowed || (ok && reuseDenial) {
-		if d.renewal != nil || time.Since(old.at) < decisionLifetime {
+		if d.renewal != nil || time.Since(old.at) < DecisionLifetime {
 			return old.allowed, nil
 		}
 		return d.renew(q, old.allowed), nil

@@ -23,6 +23,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/sitemap"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
+	"github.com/understudy-mq/understudy/session/auth"
 )
 
 // tasks are the parts of a node that own some state and work in the background.
@@ -94,6 +95,9 @@ func (n *Node) startTasks() error {
 		n.runner.Start(task.Once("discovery", panics.Task, n.discovery.Watch), task.Once("settling in the cluster", panics.Task, n.settle))
 	} else if n.founds() {
 		n.runner.Start(task.Every("return to a former cluster", joinPause, n.yieldToClaimant))
+	}
+	if n.authHTTP != nil {
+		n.runner.Start(task.Every("permissions of consumers", auth.DecisionLifetime, n.broker.RecheckReads))
 	}
 	if n.tracer != nil {
 		n.runner.Start(n.lookups.TraceTask())

@@ -8,7 +8,7 @@
 // configured server. A request that the service rejects for its content changes neither Failure nor
 // LoginsHang.
 //
-// Not guaranteed: that a revocation applies before cached decisions expire, or ends a connection.
+// Not guaranteed: that a revocation applies before cached decisions expire.
 //
 // Concurrency: a Backend is safe from any goroutine. No lock is held during a request.
 package httpauth

@@ -52,13 +52,17 @@ func TestAHangingAuthenticationServiceStallsNoConnectedClient(t *testing.T) {
 		w.Must("log in", err)
 		waiting, err := connect()
 		w.Must("log in", err)
+		reader, err := connect()
+		w.Must("log in", err)
+		revoked := reader.NotifyClose(make(chan *amqp.Error, 1))
 		running.declare("quorum", "work")
 		running.store("work", "before")
-		deliveries := running.subscribe("work", true)
+		deliveries := reader.subscribe("work", true)
 		nextFrom(w, "a delivery", deliveries)
 		time.Sleep(time.Minute) // the connection's permissions are due for renewal
 
 		response.Store("")
+		time.Sleep(2 * time.Minute) // the checks of the consumer fail meanwhile
 		if _, err := connect(); err == nil {
 			w.Errorf("a login has succeeded without the service")
 		}
@@ -83,6 +87,9 @@ func TestAHangingAuthenticationServiceStallsNoConnectedClient(t *testing.T) {
 		response.Store("deny")
 		running.store("work", "after")
 		time.Sleep(time.Minute)
+		if err := nextFrom(w, "the end of the consumer", revoked); err.Code != amqp.AccessRefused {
+			w.Errorf("a revoked consumer gets: %v", err)
+		}
 		closed = running.NotifyClose(make(chan *amqp.Error, 1))
 		running.send("work", "revoked")
 		if err := nextFrom(w, "a refusal", closed); err.Code != amqp.AccessRefused {
