@@ -49,8 +49,12 @@ func (x *salvager) addTopology() {
 	x.Limits = entry.VhostLimit{MaxQueues: v.MaxQueues, Connections: v.MaxConnections}
 	x.Found.Policies = len(v.policies)
 	for _, p := range v.policies {
+		pattern := p.Pattern
+		if p.ofVhost && x.OwnPattern != "" {
+			pattern = x.OwnPattern
+		}
 		x.Topology = append(x.Topology, restoreplan.CommandItem(&entry.PolicySet{
-			Name: p.Name, Pattern: p.Pattern, ApplyTo: p.ApplyTo, Priority: p.Priority, Operator: p.Operator, Definition: p.Definition,
+			Name: p.Name, Pattern: pattern, ApplyTo: p.ApplyTo, Priority: p.Priority, Operator: p.Operator, Definition: p.Definition,
 		}, 0, 0))
 	}
 	for _, e := range v.exchanges {

@@ -9,12 +9,14 @@ import (
 )
 
 // Plan is a vhost of a backup, without the contents of its messages. It takes about 50 bytes for
-// each message in a queue. Set Expire and Now, and then pass it to View.Salvage.
+// each message in a queue. Set the first fields, and then pass it to View.Salvage.
 type Plan struct {
 	// Expire keeps the times at which messages expire. Otherwise the restored messages never expire,
 	// and the maximum age of a stream counts from the restore.
 	Expire bool
 	Now    int64 // the time of the restore, Unix ms
+	// OwnPattern, unless it is empty, replaces the pattern of the policies that apply to the vhost itself.
+	OwnPattern string
 
 	// View.Salvage fills the other fields.
 	Found    Counts

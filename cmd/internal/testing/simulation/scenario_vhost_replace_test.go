@@ -199,3 +199,26 @@ func TestAVhostIsReplacedOnlyOnceTheStandbyHasTheRestoredOne(t *testing.T) {
 		n.checkAdmitted("app", "former", "gone", user)
 	})
 }
+
+func TestAVhostKeepsItsReplicationModeUnderANewName(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		p := addLinkedSites(w, 1, 1, 1).start()
+		n := p.primary.contact()
+		_, restore := backedUpShop(p.primary)
+		n.mustSubmit(http.MethodPut, "/api/policies/shop/sync",
+			`{"pattern":"^shop$","apply-to":"vhost","definition":{"link-confirm":"sync","link-on-loss":"block"}}`)
+		n.mustSubmit(http.MethodPut, "/api/policies/shop/short", `{"pattern":"^shop$","definition":{"max-length":1}}`)
+		restore.at = n.awaitRecoveryPoint()
+		restore.as, restore.replace = "shop(2)", false
+		restore.mustRun(w)
+		n.awaitText("/api/policies/shop(2)/short", `"pattern":"^shop$"`)
+		p.awaitCaughtUp()
+		c := n.openClient(restore.as)
+		p.standby.killNodes()
+		confirm := c.send("orders", "unreplicated")
+		time.Sleep(time.Second)
+		if confirm.Acked() {
+			w.Errorf("the restored vhost confirms without its standby")
+		}
+	})
+}

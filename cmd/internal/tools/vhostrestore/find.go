@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"time"
 
@@ -29,6 +30,9 @@ type found struct {
 // find reads a vhost out of the groups of a replayed backup.
 func find(set *groups.Set, o Options) (*found, error) {
 	f := &found{set: set, salvage: &core.Salvage{Expire: o.Expire, Now: time.Now().UnixMilli()}}
+	if o.As != "" { // or the vhost would lose its replication mode with its name
+		f.salvage.OwnPattern = "^" + regexp.QuoteMeta(o.As) + "$"
+	}
 	exists := false
 	set.View(groups.System, func(m *core.View) {
 		f.registered, exists = m.RegisteredVhost(o.Vhost)
