@@ -96,8 +96,8 @@ func (x *vhostRestore) run(c *client, args []string) (err error) {
 	return c.result(plan, "Vhost '%s' is restored, and serves clients.", console.Cell(plan.As))
 }
 
-// chooseBackup finds the backup, and prepares its replay. The replay of an encrypted backup is
-// encrypted too, with a key that is never stored.
+// chooseBackup finds the backup, and prepares its replay. The replay is encrypted with a key that is
+// never stored, so a killed command leaves nothing readable.
 func (x *vhostRestore) chooseBackup(ctx context.Context, c *client) (err error) {
 	var when time.Time
 	if x.at != "" {
@@ -124,9 +124,7 @@ func (x *vhostRestore) chooseBackup(ctx context.Context, c *client) (err error) 
 	x.o.Backup = b.ID
 	x.o.At = cmp.Or(when, b.Until)
 	x.o.Scratch = nodeOptions(config.Default(), stderrLogger("warn"))
-	if len(b.EncryptedTo) > 0 {
-		x.o.Scratch.FS = atrest.New(vfs.Default, atrest.NewKey())
-	}
+	x.o.Scratch.FS = atrest.New(vfs.Default, atrest.NewKey())
 	return console.Usage(b.Unlock(ids))
 }
 
