@@ -81,7 +81,7 @@ type Beat struct {
 	// automatic backup.
 	Destination string `json:"destination,omitempty"`
 	Continuous  bool   `json:"continuous,omitempty"`
-	// Host is the machine on which Destination is a directory. Earlier are the readers of the newest backups that
+	// Host has Destination, as a directory or in an S3 store. Earlier are the readers of the newest backups that
 	// the directory had before, by which a job is recognized after it has moved to another machine.
 	Host    string   `json:"host,omitempty"`
 	Earlier []string `json:"earlier,omitempty"`

@@ -18,7 +18,7 @@ const backupSilence = 5 * time.Second
 // BackupJob is an outside process that backs the cluster up, once or regularly. Its JSON form is stored.
 type BackupJob struct {
 	Destination string `json:"destination"`
-	Host        string `json:"host,omitempty"` // on which Destination is a directory; empty if it is none, or if that is unknown
+	Host        string `json:"host,omitempty"` // of Destination's directory or S3 store; empty if it is unknown
 	Continuous  bool   `json:"continuous,omitempty"`
 	Repeated    bool   `json:"repeated,omitempty"` // it has taken more than one backup
 	Reader      string `json:"reader"`             // the name under which its last backup has read the log

@@ -179,6 +179,9 @@ func (r *run) begin(ctx context.Context, tries int) (*taking, error) {
 func (r *run) job() wire.Beat {
 	const named = 8 // the newest backups may be unfinished, or those of another job
 	b := wire.Beat{Destination: r.o.To.String(), Continuous: r.o.Follow}
+	if store, ok := r.o.To.(*bucket); ok {
+		b.Host = store.client.EndpointURL().Host
+	}
 	f, local := r.o.To.(folder)
 	if !local {
 		return b

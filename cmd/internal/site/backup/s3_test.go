@@ -142,3 +142,15 @@ func TestAStoreThatRefusesUploadsEndsTheBackupAndIsNamed(t *testing.T) {
 		}
 	})
 }
+
+func TestJobsWithOneBucketNameInTwoStoresAreDifferentJobs(t *testing.T) {
+	var hosts []string
+	for range 2 {
+		store(t, nil)
+		r := run{o: RunOptions{To: open(t, "s3://kept/mq")}}
+		hosts = append(hosts, r.job().Host)
+	}
+	if hosts[0] == hosts[1] {
+		t.Errorf("both jobs report the host %q, so one hides the other", hosts[0])
+	}
+}
