@@ -53,7 +53,8 @@ const storageTuning = "cluster_partition_handling{,.pause_if_all_down.recover,.p
 	"erlang.osiris.{port_range,replica_ip_address_family} mnesia_table_loading_{retry_limit,retry_timeout,timeout} " +
 	"{message,msg}_store_{shutdown_timeout,credit_disc_bound.*,file_size_limit,index_module,io_batch_size} " +
 	"queue_index_{embed_msgs_below,max_journal_entries} vhost_restart_strategy " +
-	"management.restrictions.quorum_queue_replica_operations.disabled"
+	"management.restrictions.quorum_queue_replica_operations.disabled " +
+	"sole_connection.{default_timeout,leader_wait_retry_timeout,tick_interval}"
 
 const logLayout = "log." + logCategories + ".{level,rotation.compress,rotation.count,rotation.date,rotation.size,compress_on_rotate," +
 	"max_no_bytes,max_no_files,rotate_on_date} log_levels." + logCategories + " " +

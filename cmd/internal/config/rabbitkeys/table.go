@@ -44,7 +44,8 @@ var table = []row{
 		"credential_validator.validation_backend=*accept_everything log.{file,syslog,journald}=false RABBITMQ_LOGS=- " +
 		"definitions.skip_if_unchanged=true event_exchange.protocol=amqp_0_9_1 " +
 		"{connection_max,ranch_connection_max,vhost_max,channel_max_per_node,consumer_max_per_channel}=infinity " +
-		"cluster_{queue,exchange}_limit=infinity",
+		"cluster_{queue,exchange}_limit=infinity consumer_timeout_response=close_channel " +
+		"event_exchange.runtime_parameters.include_value=true",
 		"Understudy behaves this way without a setting"},
 
 	// Listeners and TLS.
@@ -53,6 +54,8 @@ var table = []row{
 		"`tls-cert`, `tls-key`, `tls-ca`, `tls-require-client-cert`, `tls-login-from`"},
 	{applied, "management.{tcp,ssl,listener}.{port,ip} management.listener.{ssl,ssl_opts} management.{ssl,listener.ssl_opts}.{certfile,keyfile}",
 		"`admin`, `admin-tls-cert`, `admin-tls-key`, `extra-listeners`"},
+	{blocker, "{management,prometheus}.listeners.{tcp,ssl}.*", "use the plugin's tcp.port or ssl.port"},
+	{ignored, "listeners.startup_delay", "only a ready node serves clients"},
 	{applied, tlsSections + ".versions.*", "TLS 1.2 is accepted only if it is listed, and 1.3 always; older versions are not"},
 	{applied, "management.path_prefix", "`admin-path-prefix`"},
 	{applied, "plugin.rabbitmq_*prometheus prometheus.tcp.{port,ip,listener} prometheus.return_per_object_metrics",
@@ -159,6 +162,7 @@ var table = []row{
 	{applied, "heartbeat channel_max max_channels_per_connection frame_max", "`heartbeat-seconds`, `channel-max`, `frame-max`"},
 	{applied, "{,ssl_}handshake_timeout", "`handshake-timeout`, `tls-handshake-timeout`"},
 	{applied, "consumer_timeout", "`consumer-timeout-seconds`"},
+	{problem, "consumer_timeout_response", "a timeout closes the channel: set `quorum-timeout-releases`"},
 	{applied, "max_message_size", "`max-message-bytes`"},
 	{applied, "connection_max max_connections ranch_connection_max", "`connections-max`"},
 	{applied, "vm_memory_high_watermark.{relative,absolute} total_memory_available_override_value", "`memory-high`, `memory-high-bytes`"},
@@ -170,7 +174,10 @@ var table = []row{
 		"there is no such limit: set limits on vhosts or users"},
 	{problem, "consumer_max_per_channel session_max_per_connection link_max_per_session " +
 		"management.{http.max_body_size,login_session_timeout} {management,prometheus}.{tcp,ssl}.max_connections " +
-		"stomp.max_frame_size_unauthenticated consumer_disconnected_timeout", "this limit is fixed: remove the key"},
+		"stomp.max_frame_size_unauthenticated consumer_disconnected_timeout channel_tx_message_max stomp.max_prefetch_count " +
+		"mqtt.max_{topic_filters,user_properties}_per_packet management.polling_consumer.max_{messages,payload_bytes} " +
+		"policies.max_{name_length,definition_size} runtime_parameters.global.max_{name_length,value_size}",
+		"this limit is fixed: remove the key"},
 	{applied, "default_consumer_prefetch.{true,false}", "`default-consumer-prefetch`; a global one is a problem, and applies to each consumer"},
 	{problem, "{queue_types,exchange_types}.* deprecated_features.permit.*", "features cannot be turned off: remove the key"},
 	{applied, "quorum_queue.property_equivalence.relaxed_checks_on_redeclaration", "`quorum-relaxed-checks`"},
@@ -205,6 +212,7 @@ var table = []row{
 		"the log goes only to standard error: collect it there"},
 	{ignored, logLayout, "layout and categories of RabbitMQ's log"},
 	{problem, "event_exchange.protocol", "events have the headers of AMQP 0-9-1: read those"},
+	{blocker, "event_exchange.runtime_parameters.include_value", "events show parameters' values: restrict their readers"},
 	{problem, "prometheus.path *.filter_aggregated_queue_metrics_pattern", "/metrics covers all queues: change the job in Prometheus"},
 	{problem, "management.{cors,csp,hsts,headers}.* management.http.hide_allow_header web_{mqtt,stomp}.hsts.policy", "HTTP headers are fixed: set them in a proxy"},
 	{problem, "reverse_dns_lookups product.{name,version} motd_file RABBITMQ_{PRODUCT_*,MOTD_FILE}",
