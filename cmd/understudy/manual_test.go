@@ -96,10 +96,6 @@ func TestTheManualInventsNoFlag(t *testing.T) {
 // common lists the flags that the manual describes once, instead of for each command.
 var common = []string{"admin-url", "admin-ca", "user", "json", "amqp-url", "amqp-ca", "context", "help"}
 
-// explainedOnce matches the name and the help text of the flags that the manual lists for each
-// command, but explains only above the table.
-var explainedOnce = regexp.MustCompile(`^(s3-|encryption-key-|other-site |verbose |vhost (name of the |list only this )?vhost$)`)
-
 func TestTheManualHasEveryCommand(t *testing.T) {
 	var rows [][]string
 	var walk func(cmd *cobra.Command)
@@ -126,13 +122,9 @@ func flagsOf(cmd *cobra.Command) string {
 	}
 	var all []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		switch {
-		case f.Hidden || slices.Contains(common, f.Name):
-		case explainedOnce.MatchString(f.Name + " " + f.Usage):
+		if !f.Hidden && !slices.Contains(common, f.Name) {
 			all = append(all, "`--"+f.Name+"`")
-		default:
-			all = append(all, "`--"+f.Name+"` "+f.Usage)
 		}
 	})
-	return strings.Join(all, "; ")
+	return strings.Join(all, ", ")
 }

@@ -54,13 +54,15 @@ func TestNoReportHasASecret(t *testing.T) {
 	}
 }
 
-func TestTheManualHasEveryRow(t *testing.T) {
+// A node reports the other keys itself, each with its remedy.
+func TestTheManualHasEveryKeyThatIsApplied(t *testing.T) {
 	var rows [][]string
 	for _, r := range table {
-		name := [...]string{applied: "applied", ignored: "no effect", problem: "problem", blocker: "blocker"}[r.outcome]
-		rows = append(rows, []string{"`" + strings.ReplaceAll(r.keys, " ", "`, `") + "`", name, r.text})
+		if r.outcome == applied {
+			rows = append(rows, []string{"`" + strings.ReplaceAll(r.keys, " ", "`, `") + "`", r.text})
+		}
 	}
-	manual.Check(t, manual.Reference, "equivalents", manual.Table([]string{"RabbitMQ", "Outcome", "In Understudy"}, rows))
+	manual.Check(t, manual.Reference, "equivalents", manual.Table([]string{"RabbitMQ", "In Understudy"}, rows))
 }
 
 func TestNoKeyOfALaterRabbitMQPassesUnreported(t *testing.T) {

@@ -83,12 +83,17 @@ func TestTheManualHasEveryMetric(t *testing.T) {
 	}
 	known := map[string]bool{}
 	var rows [][]string
+	var borrowed strings.Builder
 	for _, f := range families {
-		known[f.GetName()] = true
-		if name := f.GetName(); !strings.HasPrefix(name, "go_") && !strings.HasPrefix(name, "process_") {
+		name := f.GetName()
+		known[name] = true
+		if strings.HasPrefix(name, "understudy_") {
 			rows = append(rows, []string{"`" + name + "`", strings.ToLower(f.GetType().String()), f.GetHelp()})
+		} else if !strings.HasPrefix(name, "go_") && !strings.HasPrefix(name, "process_") {
+			borrowed.WriteString("`" + name + "`\n")
 		}
 	}
+	manual.Check(t, manual.Reference, "metrics of RabbitMQ", borrowed.String())
 	manual.Check(t, manual.Reference, "metrics", manual.Table([]string{"metric", "type", "what"}, rows))
 	rows = nil
 	for _, m := range vhostMetrics {
