@@ -30,7 +30,6 @@ var elsewhere = map[string]string{
 	"understudy demo":                               "cmd/understudy runs a local pair",
 	"understudy sidecar --to amqp://mq1":            "cmd/understudy runs sidecars",
 	"understudy deployment write deployment":        "interop/product/kubernetes follows the page",
-	"make release":                                  "interop/product/release makes a release",
 	"sudo apt install":                              "interop/product/release installs the package",
 	"echo 'PASSWORD' | sudo":                        "interop/product/release installs the package",
 	"docker load":                                   "interop/product/release runs the image without an engine",
