@@ -36,8 +36,9 @@ var (
 	errNotYet    = errors.New("not carried out yet")
 	errNoSource  = errors.New("no node of the primary answers; if it is lost, promote this standby (understudy standby promote)")
 	// These errors explain why a switchover could not be cancelled.
-	errNoMajority = errors.New("the switchover could not be cancelled, and the primary may stay fenced: start a majority of the standby's nodes")
-	errUntold     = errors.New("this switchover can be cancelled once the primary has undone the previous one")
+	errNoMajority = errors.New("the switchover could not be cancelled, and the primary may keep refusing clients: " +
+		"start a majority of the standby's nodes")
+	errUntold = errors.New("this switchover can be cancelled once the primary has undone the previous one")
 )
 
 // Cluster is the interface through which a Conductor reads and changes this node's cluster, to
@@ -406,7 +407,7 @@ func (c *Conductor) cancel(id string, reason error) error {
 			case err == nil:
 				reason = fmt.Errorf("%w; the primary continues to serve", reason)
 			case !errors.Is(reason, errNoSource):
-				reason = fmt.Errorf("%w; the primary could not be reached and may stay fenced: %w", reason, err)
+				reason = fmt.Errorf("%w; the primary could not be reached and may keep refusing clients: %w", reason, err)
 			}
 			return fmt.Errorf("%w: %w", ErrCancelled, reason)
 		case !c.replaceable(first):

@@ -95,7 +95,7 @@ type follower struct {
 type halt struct{ error }
 
 var (
-	errStalled = errors.New("entries forwarded to the Raft group's leader were not applied: it is unreachable or behind")
+	errStalled = errors.New("entries forwarded to the group's leader were not applied: it is unreachable or behind")
 )
 
 // run replicates until ctx ends.
@@ -233,7 +233,7 @@ func (f *follower) concluded(ctx context.Context, err error) {
 	}
 	switch n := len(f.round); {
 	case purged == n:
-		f.show(Halted, "the primary has deleted entries that this standby needs: a new initial snapshot is needed")
+		f.show(Halted, "the primary has deleted entries that this standby needs: a new copy of the data is needed")
 		f.endRound(ctx, haltedPause)
 		return
 	case err == nil && ahead > 0:
@@ -331,7 +331,7 @@ func (f *follower) continues(a *answer, p *pipeline) error {
 		return halt{fmt.Errorf("--link-source reaches cluster %s, but this standby replicates from %s", a.Cluster, source)}
 	}
 	if source != "" && a.Generation.Over(p.start.SourceGeneration) {
-		return halt{errors.New("the primary has been revived since this standby was set up; a new initial snapshot is needed")}
+		return halt{errors.New("the primary was forced to serve again since this standby was set up; a new copy of the data is needed")}
 	}
 	if a.Cluster == f.shared.cluster() {
 		return halt{errors.New("the primary is this standby itself")}

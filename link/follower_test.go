@@ -109,7 +109,7 @@ func TestEachReadFailureHasItsStateAndReason(t *testing.T) {
 		"purged": {func(t *testing.T, h *history) string {
 			h.purge(9)
 			return serve(t, h, nil).address()
-		}, nil, Halted, "new initial snapshot"},
+		}, nil, Halted, "new copy of the data"},
 		"rewound": {refusing(nil), func(s *Standing) { s.Position = entry.Position{Index: 90, Term: 3} }, Waiting, "has reached"},
 		"other term": {refusing(nil), func(s *Standing) {
 			s.Position = entry.Position{Index: 5, Term: 9}

@@ -93,7 +93,7 @@ func (p *pipeline) flush(ctx context.Context, a *answer) error {
 	p.heldBytes = 0
 	p.received.Store(p.last.Index)
 	if err := p.follower.replica.Replay(held); err != nil {
-		return fmt.Errorf("forwarding entries to the Raft group's leader: %w", err)
+		return fmt.Errorf("forwarding entries to the group's leader: %w", err)
 	}
 	needed := p.last.Index - min(p.last.Index, windowItems/2)
 	for len(p.unapplied) > 0 && (p.unapplied[0].last <= needed || p.bytes > windowBytes/2) {

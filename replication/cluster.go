@@ -99,10 +99,10 @@ func (n *Node) repeat(ctx context.Context, attempt func() (err error, retry bool
 }
 
 var (
-	errContested = errors.New("the Raft group's leader keeps changing, perhaps because of another transfer: try again later")
+	errContested = errors.New("the group's leader keeps changing, perhaps because of another transfer: try again later")
 	errStopped   = errors.New("the node is stopping")
-	errNoLeader  = errors.New("the Raft group has no leader: check that a majority of the nodes is running")
-	errNoAnswer  = errors.New("the Raft group's leader does not respond")
+	errNoLeader  = errors.New("the group has no leader: check that a majority of the nodes is running")
+	errNoAnswer  = errors.New("the group's leader does not respond")
 )
 
 func (n *Node) askOnce(ctx context.Context, g *Group, q request) (err error, retry bool) {

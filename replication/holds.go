@@ -400,7 +400,7 @@ func (h *holds) report(segments []log.SegmentInfo, firsts map[uint64]uint64) []H
 			r.State = HoldLost
 			r.Holding = false
 			r.Reason = strings.TrimPrefix(
-				fmt.Sprintf("%s; its next entries of group %d were removed from the log: it needs a new initial snapshot",
+				fmt.Sprintf("%s; its next entries of group %d were removed from the log: it needs a new copy of the data",
 					x.endReason, group), "; ")
 		}
 		r.Held = heldBytes(segments, x.After)

@@ -133,7 +133,7 @@ func TestRetentionIsReportedAsReservedExtendedOrLost(t *testing.T) {
 		t.Errorf("the next entry is the log's first: %+v", h)
 	}
 	if h := r.one(102); h.State != HoldLost || h.Holding ||
-		!strings.Contains(h.Reason, "group 1 were removed from the log: it needs a new initial snapshot") {
+		!strings.Contains(h.Reason, "group 1 were removed from the log: it needs a new copy of the data") {
 		t.Errorf("the next entry is gone: %+v", h)
 	}
 }

@@ -27,7 +27,7 @@ var (
 	errNotLeader   = errors.New("this node does not lead the group")
 	errCatchingUp  = notYet{errors.New("the learner is still catching up: try again later")}
 	errUnfinished  = errors.New("the membership change timed out: check that a majority of the voters is running")
-	errLostLeading = errors.New("the Raft group's leader changed during the request: try again")
+	errLostLeading = errors.New("the group's leader changed during the request: try again")
 )
 
 // waiter is a membership request that this leader has accepted and not yet completed. answer is

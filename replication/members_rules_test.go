@@ -66,7 +66,7 @@ func TestAMembershipChangeKeepsAQuorum(t *testing.T) {
 		"leads demote=3 acks=2 wait=2s > retire=3 acks=2": "(ok)",
 		"leads add=4 tick=40":                             "",
 		"leads add=4 tick=41":                             "(retry: the membership change timed out: check...)",
-		"leads add=4 Heartbeat=term=7":                    "(retry: the Raft group's leader changed during the...)",
+		"leads add=4 Heartbeat=term=7":                    "(retry: the group's leader changed during the...)",
 		"leads transfer=2 tick=10":                        "transfer=2",
 		"leads transfer=2 tick=11":                        "(the leadership transfer to node 2 timed out) transfer=2",
 		"leads add=4 add=5 acks tick=9 acks":              "(ok)",

@@ -21,7 +21,7 @@ const (
 )
 
 // ErrNoLeader is returned by Replay while the node knows no leader of the group.
-var ErrNoLeader = errors.New("the Raft group has no leader: check that a majority of the nodes is running")
+var ErrNoLeader = errors.New("the group has no leader: check that a majority of the nodes is running")
 
 // Replay forwards entries of the primary, wrapped by entry.AppendReplay, to the group's leader.
 // They must be consecutive from index first, and must not be changed afterwards. Its only error is

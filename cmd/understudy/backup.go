@@ -22,9 +22,9 @@ import (
 )
 
 func backupCommand() *cobra.Command {
-	return group("backup", "Schedule, take, list and verify backups",
-		backupSetCommand(), backupShowCommand(), backupDeleteCommand(), backupRunCommand(),
-		backupListCommand(), backupVerifyCommand(), backupRemoveCommand(), backupKeyCommand())
+	cmd := group("backup", "Show, list, verify and take backups",
+		backupShowCommand(), backupRunCommand(), backupListCommand(), backupVerifyCommand(), backupRemoveCommand())
+	return withByHand(cmd, "backup-to and backup-encrypt-to", backupSetCommand(), backupDeleteCommand(), backupKeyCommand())
 }
 
 func backupKeyCommand() *cobra.Command {
@@ -63,9 +63,9 @@ func backupRunCommand() *cobra.Command {
 		Short: "Take a backup of a running cluster",
 		Long: `Take a backup of a running cluster: a snapshot, and the log committed while the snapshot was
 transferred. The cluster keeps serving clients. The command needs only an administrator's login, and
-writes to --to from this host. For regular backups, see "understudy backup set".
+writes to --to from this host. For regular backups, use the setting backup-to.
 
-With --source it reads through the link port instead, with a read-only token from the cluster's
+With --source it reads through the link port instead, and --link-token-file must match the cluster's
 --link-serve-token-file. List several nodes; one reachable node is enough. With --source and --follow
 the backup is continuous and runs until it is stopped. A commit is in the backup within ten seconds,
 and any point in time since the backup began can be restored. After a restart it resumes if the

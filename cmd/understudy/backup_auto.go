@@ -108,7 +108,7 @@ func showBackup(c *client, _ []string) error {
 	}
 	p := s.Plan
 	if p == nil {
-		return c.result(s, "Automatic backups are off. Turn them on with: understudy backup set --to PLACE")
+		return c.result(s, "Automatic backups are off. Set backup-to, or run: understudy backup set --to PLACE")
 	}
 	line := func(shown bool, name string, value any) {
 		if shown {

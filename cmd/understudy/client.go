@@ -16,8 +16,9 @@ import (
 type client struct {
 	adminclient.Client
 	out     io.Writer
-	json    bool // the flag --json
-	verbose bool // print full tables, with internals and exact numbers
+	json    bool              // the flag --json
+	verbose bool              // print full tables, with internals and exact numbers
+	sites   map[string]string // see siteNames
 }
 
 // flags declares the flags of every subcommand that calls the admin API.

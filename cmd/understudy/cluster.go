@@ -19,7 +19,7 @@ import (
 )
 
 func statusCommand() *cobra.Command {
-	return withVerbose(verb("status", "Show the cluster's health, nodes and Raft groups as one node sees them", cobra.NoArgs,
+	return withVerbose(verb("status", "Show the cluster's health and nodes as one node sees them", cobra.NoArgs,
 		func(c *client, _ []string) (err error) {
 			var s struct {
 				Cluster api.Cluster `json:"cluster"`
@@ -51,7 +51,6 @@ func statusCommand() *cobra.Command {
 			if err := memberTable(c, s.Cluster.Members); err != nil {
 				return err
 			}
-			fmt.Fprintln(c.out)
 			return groupTable(c, s.Groups)
 		}))
 }
@@ -64,10 +63,13 @@ func printStatus(c *client, cluster *api.Cluster, protection *api.Protection, s 
 	if s.Site != "" {
 		fmt.Fprintf(c.out, "site %s, ", console.Cell(s.Site))
 	}
-	fmt.Fprintf(c.out, "cluster %s, node %d, understudy %s, %s\n", cluster.ID, cluster.Node, cluster.Version, ready)
+	if s.Site == "" || c.verbose {
+		fmt.Fprintf(c.out, "cluster %s, ", cluster.ID)
+	}
+	fmt.Fprintf(c.out, "node %d, understudy %s, %s\n", cluster.Node, cluster.Version, ready)
 	if s.Role != "" {
 		serves := map[bool]string{true: "serves clients", false: "serves no clients"}[s.Active]
-		fmt.Fprintf(c.out, "role: %s; this node %s; %d of %d voters reachable\n", s.Role, serves, s.Quorum.Reachable, s.Quorum.Voters)
+		fmt.Fprintf(c.out, "role: %s; this node %s; %d of %d voters reachable\n", plain(s.Role), serves, s.Quorum.Reachable, s.Quorum.Voters)
 	}
 	printReplication(c, s)
 	if len(s.Replication) > 0 || protection.LastPromotion != "" {
@@ -107,13 +109,12 @@ func printHistoryReach(c *client, s *api.Status) {
 
 func groupTable(c *client, groups []api.Group) error {
 	if !c.verbose {
-		total := len(groups)
 		groups = slices.DeleteFunc(groups, func(g api.Group) bool { return g.Leader != 0 && g.Error == "" })
-		fmt.Fprintf(c.out, "%d of %s are running and have a leader\n", total-len(groups), console.Counted(total, "Raft group"))
 		return section(c, []string{"GROUP", "PROBLEM"}, rowsOf(groups, func(g api.Group) []any {
 			return []any{g.Group, cmp.Or(g.Error, "this node knows no leader")}
 		}))
 	}
+	fmt.Fprintln(c.out)
 	return tableOf(c.out, []string{"GROUP", "ROLE", "LEADER", "TERM", "APPLIED", "FINGERPRINT", "ERROR"}, groups, func(g api.Group) []any {
 		return []any{g.Group, g.Role, g.Leader, g.Term, g.Applied, g.Fingerprint, g.Error}
 	})
@@ -158,7 +159,7 @@ func nodesCommand() *cobra.Command {
 		verb("promote ID", "Make a learner a voter, once it has caught up", cobra.ExactArgs(1),
 			memberVerb(http.MethodPost, "/promote")),
 		removeMember(), drainMember(), replaceMember(),
-		verb("transfer-leader GROUP ID", "Make a node the leader of a Raft group", cobra.ExactArgs(2), transferLeader),
+		verb("transfer-leader GROUP ID", "Make a node the leader of a group", cobra.ExactArgs(2), transferLeader),
 	)
 }
 
@@ -208,7 +209,7 @@ func parseNode(text string) (uint64, error) {
 func parseGroup(text string) (uint64, error) {
 	id, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		return 0, console.Usagef("%q is not the number of a Raft group", text)
+		return 0, console.Usagef("%q is not the number of a group", text)
 	}
 	return id, nil
 }

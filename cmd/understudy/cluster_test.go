@@ -18,7 +18,7 @@ func TestTheStatusNamesTheSitesAndTheLongestHistory(t *testing.T) {
 			{History: &api.HistoryReach{Seconds: 90, WindowSeconds: 3600, Cause: api.HistoryCutByDisk, Remedy: "Enlarge the disk."}},
 		},
 	})
-	for _, want := range []string{"site london, cluster c", "to paris (standby-1)", "reaches back 1m30s of 1h0m0s. Enlarge the disk."} {
+	for _, want := range []string{"site london, node 0", "to paris: ", "reaches back 1m30s of 1h0m0s. Enlarge the disk."} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is missing in:\n%s", want, &out)
 		}

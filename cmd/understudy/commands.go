@@ -75,8 +75,10 @@ func helpSections() []helpSection {
 			standbyCommand(),
 			failoverCommand(),
 			backupCommand(),
-			restoreCommand(),
 			goLiveCommand(),
+		}},
+		{fmt.Sprintf(byHand, "restore-from and recover-from"), []*cobra.Command{
+			restoreCommand(),
 			recoverCommand(),
 		}},
 		{"Move from RabbitMQ", []*cobra.Command{
@@ -132,6 +134,20 @@ About this program:
   version         Print the version
   completion      Print a completion script for a shell
 `
+}
+
+// byHand is the heading of the commands that some settings replace.
+const byHand = "By hand (a declared deployment sets %s instead)"
+
+// withByHand adds subcommands that some settings replace, which the help lists after the others.
+func withByHand(cmd *cobra.Command, settings string, verbs ...*cobra.Command) *cobra.Command {
+	cmd.AddCommand(verbs...)
+	cmd.AddGroup(&cobra.Group{ID: "first", Title: "Available Commands:"},
+		&cobra.Group{ID: "later", Title: fmt.Sprintf(byHand+":", settings)})
+	for _, sub := range cmd.Commands() {
+		sub.GroupID = map[bool]string{false: "first", true: "later"}[slices.Contains(verbs, sub)]
+	}
+	return cmd
 }
 
 // alias lets a command also be called by another name, which the help does not show.

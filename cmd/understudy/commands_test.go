@@ -66,6 +66,19 @@ func TestTheHelpBeginsWithServeAndHasEveryCommand(t *testing.T) {
 	}
 }
 
+func TestTheHelpListsTheWaysByHandAfterTheEverydayCommands(t *testing.T) {
+	for line, want := range map[string]string{
+		"":         `Survive a disaster: .* go-live .* By hand \(.* restore-from and recover-from instead\): restore .* recover `,
+		"standby":  `Available Commands: .* switchover .* By hand \(.* sets sites .*\): invite .* unpair `,
+		"backup":   `Available Commands: .* verify .* By hand \(.* sets backup-to .*\): delete .* set `,
+		"failover": `Available Commands: .* resume .* By hand \(.* sets witness .*\): enable `,
+	} {
+		if help := wantSuccess(t, line+" --help", ""); !regexp.MustCompile(want).MatchString(help) {
+			t.Errorf("the help of %q does not match %s: %s", line, want, help)
+		}
+	}
+}
+
 func TestEveryKindOfObjectHasShowAndDelete(t *testing.T) {
 	for _, cmd := range allCommands(root())[1:] {
 		has := func(names ...string) bool { return subcommandsNamed(cmd, names...) != nil }
@@ -163,7 +176,7 @@ func TestShortTablesHaveUnitsAndFullOnesExactNumbers(t *testing.T) {
 	wantSuccess(t, "nodes list", "voter running")
 	wantSuccess(t, "nodes list -v", "voter true running")
 	wantSuccess(t, "status -v", "TERM APPLIED FINGERPRINT")
-	wantSuccess(t, "status", "1 of 3 Raft groups are running and have a leader GROUP PROBLEM 1 this node knows no leader 2 damaged")
+	wantSuccess(t, "status", "GROUP PROBLEM 1 this node knows no leader 2 damaged")
 }
 
 func TestShowPrintsAnObjectOrSaysThatItIsMissing(t *testing.T) {

@@ -96,15 +96,15 @@ func (c *client) drillReport(id string) error {
 }
 
 func (c *client) drillText(r api.DrillReport) error {
-	fmt.Fprintf(c.out, "drill %s: %s\nstarted by %s at %s, took %.1f s\nnode %d of standby %s, version %s, feature level %d\nprimary %s\n",
+	fmt.Fprintf(c.out, "drill %s: %s\nstarted by %s at %s, took %.1f s\nnode %d of standby %s, version %s\nprimary %s\n",
 		console.Cell(r.ID), console.Cell(r.Result), console.Cell(r.By), console.Time(r.Started), r.Seconds, r.Node,
-		console.Cell(r.Cluster), console.Cell(r.Version), r.Level, console.Cell(r.Primary))
+		console.Cell(c.site(r.Cluster)), console.Cell(r.Version), console.Cell(c.site(r.Primary)))
 	err := errors.Join(
 		section(c, []string{"CHECK", "RESULT", "SECONDS", "DETAIL"}, rowsOf(r.Checks, func(x api.DrillCheck) []any {
 			return []any{x.Name, x.Result, seconds(&x.Seconds), x.Detail}
 		})),
-		section(c, []string{"GROUP", "PRIMARY'S ENTRY", "COMMITTED", "FINGERPRINT", "SIZE"}, rowsOf(r.Groups, func(g api.DrillGroup) []any {
-			return []any{g.Group, g.Index, console.Time(g.Stamp), g.Fingerprint, console.Bytes(g.Bytes)}
+		section(c, []string{"GROUP", "COPIED UP TO", "SIZE"}, rowsOf(r.Groups, func(g api.DrillGroup) []any {
+			return []any{g.Group, console.Time(g.Stamp), console.Bytes(g.Bytes)}
 		})),
 		section(c, []string{"VHOST", "QUEUES", "READY", "UNACKNOWLEDGED", "NAMED SESSIONS"}, rowsOf(r.Vhosts, func(v api.DrillVhost) []any {
 			return []any{v.Name, v.Queues, v.Ready, v.Unacknowledged, v.Sessions}

@@ -14,32 +14,33 @@ import (
 )
 
 func failoverCommand() *cobra.Command {
-	cmd := group("failover", "Manage automatic failover to the standby", automaticFailoverCommands()...)
+	enable, disable, pause, resume := automaticFailoverCommands()
+	cmd := group("failover", "Manage automatic failover to the standby", pause, resume, disable, claimCommand(), resetCommand())
 	cmd.Long = `Manage automatic failover to the standby. Without a subcommand, nothing is changed. "understudy standby status" shows
 its state.
 
 To fail over by hand after the primary is lost, run "understudy standby plan" against the standby to see the possible loss,
 and then "understudy standby promote". If the primary is running, use "understudy standby switchover", which loses nothing.`
-	return cmd
+	return withByHand(cmd, "witness and failover-after", enable)
 }
 
-func automaticFailoverCommands() []*cobra.Command {
+func automaticFailoverCommands() (enable, disable, pause, resume *cobra.Command) {
 	var after, length time.Duration
 	var force bool
 	var other string
-	enable := verb("enable", "Let the standby take over by itself when the primary is lost", cobra.NoArgs,
+	enable = verb("enable", "Let the standby take over by itself when the primary is lost", cobra.NoArgs,
 		func(c *client, _ []string) error {
 			return c.changeFailover("enable", api.FailoverChange{AfterSeconds: after.Seconds()})
 		})
 	enable.Long = `Let the standby take over by itself when the primary is lost. Run it against the primary. Every node of both sites needs
-the setting witness, and an unpaired standby needs a fence token. The witness is tested from both sites first.
+the setting witness, and an unpaired standby needs --link-fence-token-file at the primary. The witness is tested from both
+sites first. In a declared deployment, you need this command only after another one has turned automatic failover off.
 
 From then on, a vhost is synchronous unless understudy standby mode or a link-confirm policy says otherwise.
 Run it again if the witness has lost its record.`
 	enable.Flags().DurationVar(&after, "after", 3*time.Second,
 		"how long the primary must be unreachable before the standby takes over, 3s to 10m")
 
-	var disable *cobra.Command
 	disable = verb("disable", "Turn automatic failover off", cobra.NoArgs, func(c *client, _ []string) error {
 		if force {
 			if err := c.confirmForce(disable.InOrStdin(), other); err != nil {
@@ -50,15 +51,15 @@ Run it again if the witness has lost its record.`
 	})
 	forceFlags(disable, &force, &other, "serve without the consent of the standby or the witness; if the standby has taken over, both sites serve clients")
 
-	pause := verb("pause", "Keep the standby from taking over during maintenance", cobra.NoArgs, func(c *client, _ []string) error {
+	pause = verb("pause", "Keep the standby from taking over during maintenance", cobra.NoArgs, func(c *client, _ []string) error {
 		return c.changeFailover("pause", api.FailoverChange{ForSeconds: length.Seconds()})
 	})
 	pause.Flags().DurationVar(&length, "for", 0, "end the pause after this time, such as 2h (default: until it is resumed)")
 
-	resume := verb("resume", "End a pause of automatic failover", cobra.NoArgs, func(c *client, _ []string) error {
+	resume = verb("resume", "End a pause of automatic failover", cobra.NoArgs, func(c *client, _ []string) error {
 		return c.changeFailover("resume", api.FailoverChange{})
 	})
-	return []*cobra.Command{enable, disable, pause, resume, claimCommand(), resetCommand()}
+	return enable, disable, pause, resume
 }
 
 func claimCommand() *cobra.Command {
@@ -112,7 +113,7 @@ func removeStandbyCommand() *cobra.Command {
 	cmd := verb("unpair", "Remove the standby or the former primary permanently", cobra.NoArgs, func(c *client, _ []string) error {
 		c.Timeout = promoteTimeout
 		c.Activity = "waiting until the standby can no longer take over, and is disconnected"
-		c.stateRisk(force, "removes the other site although it may not be fenced. If that site ever serves, "+
+		c.stateRisk(force, "removes the other site although it is not known to refuse clients. If that site ever serves, "+
 			"both sites confirm messages, and this cluster does not get those of the other")
 		if err := c.Post("/api/link/standby/unpair", api.StandbyRemoval{Force: force}); err != nil {
 			return err
@@ -128,15 +129,15 @@ turned off, the other site's keys and all invitations are revoked, confirms stop
 link-confirm policy, and its log is no longer retained. A standby that uses a token keeps it until you remove it from the file.
 
 Without --force, the command refuses while the other site is connected, could still take over or be promoted without
---force, or is a former primary that is not known to be fenced.
-With --force, nothing can fence that site, so both sites confirm messages if it ever serves.`
-	cmd.Flags().BoolVar(&force, "force", false, "also remove a site that may still serve clients; it can then no longer be fenced")
+--force, or is a former primary that is not known to refuse clients.
+With --force, nothing can stop that site from serving, so both sites confirm messages if it ever serves.`
+	cmd.Flags().BoolVar(&force, "force", false, "also remove a site that may still serve clients; nothing can then stop it")
 	return cmd
 }
 
 func forceFlags(cmd *cobra.Command, force *bool, other *string, usage string) {
 	cmd.Flags().BoolVar(force, "force", false, usage)
-	cmd.Flags().StringVar(other, "other-site", "", "name or cluster ID of the other site, which --force otherwise asks for")
+	cmd.Flags().StringVar(other, "other-site", "", "name of the other site, or its ID if it has none; --force otherwise asks for it")
 }
 
 // stateRisk prints the effect of --force, if that flag is set.
@@ -182,7 +183,7 @@ func (c *client) printFailover(f *api.Failover) {
 	if f.Protected {
 		fmt.Fprintln(c.out, "protected: "+console.Cell(f.Summary))
 	} else {
-		fmt.Fprintf(c.out, "not protected since %s: %s\n", console.Time(f.Since), console.Cell(f.Summary))
+		fmt.Fprintf(c.out, "not protected since %s: %s\n", console.Time(f.Since), console.Cell(c.named(f.Summary)))
 	}
 }
 
@@ -199,7 +200,8 @@ func (c *client) confirmForce(in io.Reader, named string) error {
 		other = l.Source
 		loss = "messages that it confirmed without this standby are lost"
 	}
-	warning := fmt.Sprintf("--force overrides automatic failover. If the other site, cluster %s, is running, both sites may confirm (split brain), and %s.", other, loss)
+	warning := fmt.Sprintf("--force overrides automatic failover. If the other site, %s, is running, "+
+		"both sites may confirm (split brain), and %s.", other, loss)
 	return c.confirmOtherSite(in, named, other, warning)
 }
 
@@ -229,11 +231,11 @@ func (c *client) confirmOtherSite(in io.Reader, named, other, warning string) er
 		return nil
 	}
 	if named == "" && isTerminal(in) {
-		fmt.Fprintf(c.Progress, "%s\nType that cluster's ID or its site's name to continue: ", warning)
+		fmt.Fprintf(c.Progress, "%s\nType that site's name or ID to continue: ", c.named(warning))
 		named, _ = bufio.NewReader(in).ReadString('\n') // the end of input is a wrong ID
 	}
 	if !c.namesCluster(named, other) {
-		return fmt.Errorf("nothing was changed: %s To continue, add --other-site %s", warning, other)
+		return fmt.Errorf("nothing was changed: %s To continue, add --other-site %s", c.named(warning), c.named(other))
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ func TestMistakesInCommandsOfPlacementAreFoundBeforeAnyRequest(t *testing.T) {
 		"groups move 1 2":                       "give FROM and TO",
 		"groups move 1 2 3 --to 4":              "give FROM and TO",
 		"groups move 1 --cancel --from 2":       "give FROM and TO",
-		"groups move one 2 3":                   "not the number of a Raft group",
+		"groups move one 2 3":                   "not the number of a group",
 		"groups move 1 2 three":                 "not a node id",
 		"groups add 0":                          "not a number of groups",
 		"groups add 5000":                       "not a number of groups",

@@ -35,9 +35,9 @@ func healthCommand() *cobra.Command {
 	cmd := group("health", "Probe a node without a password: exit code 0 if the check passes, 1 if not",
 		ask("live", "Check that the node's process responds"),
 		ask("ready", "Check that the node has a quorum and has caught up; a standby passes too"),
-		ask("active", "Check that the node serves clients now; a standby or a fenced cluster fails"),
+		ask("active", "Check that the node serves clients now; a standby or a former primary fails"),
 		ask("cluster", "Check that the whole cluster is healthy; fails if that cannot be determined"),
-		ask("may-stop", "Check that this node's Raft groups keep their quorum without it"))
+		ask("may-stop", "Check that all data keeps its quorum without this node"))
 	cmd.Example = `  until understudy health may-stop; do sleep 1; done  # before each node of an upgrade
   until understudy health ready; do sleep 1; done     # and after it`
 	return cmd

@@ -21,10 +21,10 @@ import (
 const promoteTimeout = 3 * time.Minute
 
 func standbyCommand() *cobra.Command {
-	return group("standby", "Set up, test and promote a standby cluster at another site",
-		replicationStatusCommand(), inviteCommand(), modeCommand(), linkPlan(), drillCommand(), promoteCommand(),
-		switchoverCommand(), cancelSwitchover(), rejoinCommand(), lostTailCommand(),
-		removeStandbyCommand(), alias("delete", forgetCommand()))
+	cmd := group("standby", "Check, test and promote a standby cluster at another site",
+		replicationStatusCommand(), linkPlan(), drillCommand(), promoteCommand(), switchoverCommand(),
+		cancelSwitchover(), rejoinCommand(), lostTailCommand(), alias("delete", forgetCommand()))
+	return withByHand(cmd, "sites and replication-mode", inviteCommand(), modeCommand(), removeStandbyCommand())
 }
 
 func replicationStatusCommand() *cobra.Command {
@@ -54,11 +54,12 @@ Without --force, it refuses while the primary answers, and whenever this standby
 confirmed message. With --force, those that it lacks are lost, and a primary that still runs may confirm too.
 
 Run it against any node of the standby; repeating it is safe. It returns once clients are served, and reports what may be
-missing. The former primary is fenced as soon as it is reachable.
+missing. The former primary is made to refuse clients as soon as it is reachable.
 
-With --force it also revives a fenced former primary, after the cluster that replaced it is permanently lost. It first
+With --force it also makes a former primary serve again, after the cluster that replaced it is permanently lost. It first
 states what that loses, as understudy standby plan does.`
-	forceFlags(cmd, &force, &other, "promote although that is not known to be safe, or revive a fenced cluster; confirmed messages may be lost")
+	forceFlags(cmd, &force, &other,
+		"promote although that is not known to be safe, or make a former primary serve again; confirmed messages may be lost")
 	cmd.Flags().Bool("yes", false, "has no effect")
 	return cmd
 }
@@ -75,7 +76,8 @@ func forgetCommand() *cobra.Command {
 			return c.Delete(path)
 		})
 	cmd.Long = `Stop retaining the log for a standby, a backup or a former primary that is permanently gone, and end its problems.
-Run it on the primary, with a name from understudy standby status. If the reader returns, it may need a new initial snapshot.`
+Run it on the primary, with a name from understudy problems or understudy standby status --verbose. If the reader returns,
+it may need a new copy of the data.`
 	cmd.Flags().BoolVar(&force, "force", false, "also forget a standby for which confirms wait; if it is promoted, both sites may confirm")
 	return cmd
 }
@@ -92,8 +94,8 @@ func switchoverCommand() *cobra.Command {
 			return c.promote("/api/link/switchover", s)
 		})
 	cmd.Long = `Make this standby the primary without loss. The primary stops delivering, gives consumers --drain-timeout seconds to
-acknowledge, closes its clients and fences itself. Publishers continue until the close. The standby then promotes itself.
-Unless the sites are paired, the token in --link-token-file must be listed in the primary's --link-fence-token-file;
+acknowledge, closes its clients and refuses new ones. Publishers continue until the close. The standby then promotes itself.
+Unless the sites are paired, the standby's --link-token-file must match the primary's --link-fence-token-file;
 understudy standby plan checks that.
 
 If the switchover cannot complete, or this command is interrupted, it is cancelled and the primary resumes, unless the
@@ -124,30 +126,31 @@ func (c *client) promote(path string, body any) error {
 
 func (c *client) promotionTable(p api.Promotion) error {
 	if p.Kind == api.PromotionRevived {
-		return printRevival(c.out, p)
+		return c.printRevival(p)
 	}
-	fmt.Fprintf(c.out, "cluster %s was promoted (%s); its primary was %s\n", p.Cluster, p.Kind, p.Source)
+	fmt.Fprintf(c.out, "site %s was promoted (%s); its primary was %s\n", c.site(p.Cluster), p.Kind, c.site(p.Source))
 	if warning := p.PullWarning(); warning != "" {
 		defer fmt.Fprintf(c.out, "\n%s\n", warning)
 	}
 	fmt.Fprintf(c.out, "sessions attached at the promotion: %d\n\n", p.SessionsLive)
+	if p.NothingCanMissing {
+		_, err := fmt.Fprintln(c.out, "nothing is missing")
+		return err
+	}
 	rows := make([][]any, len(p.Groups))
 	for i, g := range p.Groups {
-		missing := "nothing"
+		missing := "not known: no contact"
 		switch {
-		case p.NothingCanMissing:
 		case p.Incomplete != "":
 			missing = "not known: " + p.Incomplete
 		case g.MissingSince != nil:
 			missing = "confirmed after " + console.Time(*g.MissingSince)
 		case g.Position.Stamp > 0:
 			missing = "confirmed after " + console.Time(g.Position.Stamp)
-		default:
-			missing = "not known: no contact"
 		}
-		rows[i] = []any{g.Group, g.Position.Index, g.Position.Term, console.Time(g.Position.Stamp), g.LagEntries, missing}
+		rows[i] = []any{g.Group, g.LagEntries, missing}
 	}
-	return table(c.out, []string{"GROUP", "INDEX", "TERM", "COMMITTED", "KNOWN MISSING", "MAY BE MISSING"}, rows)
+	return table(c.out, []string{"GROUP", "KNOWN MISSING", "MAY BE MISSING"}, rows)
 }
 
 func linkStatus(c *client, _ []string) error {
@@ -173,15 +176,16 @@ func linkStatus(c *client, _ []string) error {
 	}
 	step := ""
 	if l.Switch != nil {
-		step = l.Switch.Step
+		words := map[string]string{"fencing": "closing the primary's clients", "fenced": "the primary has stopped serving"}
+		step = cmp.Or(words[l.Switch.Step], l.Switch.Step)
 	}
 	primary := map[bool]string{true: "primary", false: "former primary"}[l.Role == api.RoleStandby]
 	for _, part := range []struct{ label, text string }{
-		{primary, l.Source}, {"switchover", step}, {"fenced", l.FencedReason}, {"SPLIT BRAIN SUSPECTED", l.SplitBrainReason},
-		{"feature level held back by", l.Level.HeldBy},
+		{primary, l.Source}, {"switchover", step}, {"serves no clients", l.FencedReason},
+		{"SPLIT BRAIN SUSPECTED", l.SplitBrainReason}, {"upgrade held back by", l.Level.HeldBy},
 	} {
 		if part.text != "" {
-			fmt.Fprintf(c.out, "; %s: %s", part.label, part.text)
+			fmt.Fprintf(c.out, "; %s: %s", part.label, c.named(part.text))
 		}
 	}
 	fmt.Fprintln(c.out)
@@ -213,8 +217,8 @@ func printReplication(c *client, s *api.Status) {
 			lag = seconds(r.LagSeconds) + " s"
 		}
 		direction := map[bool]string{true: "from", false: "to"}[r.Role == api.RolePrimary]
-		name := cmp.Or(r.Name, "the primary")
-		if r.Site != "" {
+		name := cmp.Or(r.Site, r.Name, "the primary")
+		if r.Site != "" && c.verbose {
 			name = fmt.Sprintf("%s (%s)", r.Site, r.Name) // standby forget takes the second name
 		}
 		fmt.Fprintf(c.out, "replication %s %s: %s, lag %s\n", direction, console.Cell(name), r.State, lag)
@@ -307,16 +311,17 @@ func isUnbounded(v api.VhostLoss) bool { return v.Fragmented && v.Loss == nil }
 
 func printPlan(c *client, p *api.LinkPlan) {
 	if p.Planned {
-		fmt.Fprintf(c.out, "switchover from %s: can be done, and loses nothing\n", console.Cell(p.Source))
+		fmt.Fprintf(c.out, "switchover from %s: can be done, and loses nothing\n", console.Cell(cmp.Or(p.SourceSite, p.Source)))
 	} else {
 		fmt.Fprintln(c.out, "switchover: cannot be done")
 	}
 	for _, text := range p.Missing {
-		fmt.Fprintln(c.out, "  "+console.Cell(text))
+		fmt.Fprintln(c.out, "  "+console.Cell(c.named(text)))
 	}
 	switch {
 	case p.Fenced:
-		fmt.Fprintf(c.out, "revival by standby promote --force:\n  %s\n  %s\n", revivalLoss(p.GivesUp), recoveryPoint(p.CompleteUntil))
+		fmt.Fprintf(c.out, "serving again, by standby promote --force:\n  %s\n  %s\n",
+			c.named(revivalLoss(p.GivesUp)), recoveryPoint(p.CompleteUntil))
 	case p.Role != api.RoleStandby:
 	case p.Loss == nil && p.CompleteUntil != nil:
 		fmt.Fprintln(c.out, "failover: loses at most what the primary confirmed after "+console.Time(*p.CompleteUntil))

@@ -123,7 +123,7 @@ func TestFailuresAreOneLineAndANonZeroExit(t *testing.T) {
 		{[]string{"standby", "switchover", "--drain-timeout", "1e9"}, 2, "from 0 to 100"},
 		{[]string{"nodes", "add", "2"}, 2, "ID=HOST:PORT"},
 		{[]string{"nodes", "promote", "x"}, 2, "not a node id"},
-		{[]string{"nodes", "transfer-leader", "x", "1"}, 2, "not the number of a Raft group"},
+		{[]string{"nodes", "transfer-leader", "x", "1"}, 2, "not the number of a group"},
 		{[]string{"nodes", "frobnicate"}, 2, "unknown subcommand"},
 		{[]string{"policies", "set", "p", "x", "max-length=1"}, 2, "JSON object"},
 		{[]string{"publish", "q", "x", "--amqp-url", "amqp://" + nobody + "/"}, 1, "connect"},

@@ -28,7 +28,7 @@ func (c *client) printProtection(p *api.Protection, f *api.Failover) {
 	case f != nil && !f.Protected:
 		label += " since " + console.Time(f.Since)
 	}
-	fmt.Fprintf(c.out, "%s: %s\n", label, console.Cell(p.Summary))
+	fmt.Fprintf(c.out, "%s: %s\n", label, console.Cell(c.named(p.Summary)))
 }
 
 // printCost prints the details of p.

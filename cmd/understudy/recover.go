@@ -21,7 +21,8 @@ func recoverCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover --data DIR --force-new-cluster",
 		Short: "Turn a stopped node into a new single-node cluster after a permanent loss of quorum",
-		Long: `Turn a stopped node into the only member of a new cluster, with the state in its data directory.
+		Long: `Turn a stopped node into the only member of a new cluster, with the state in its data directory. A declared
+deployment sets recover-from instead, and needs this command only with --dry-run, --former or --group, or for damaged files.
 
 Use this only when a majority of the nodes is permanently lost. Run it on one survivor: the one with
 the newest data (see --dry-run). It can lose confirmed messages that had not reached this
@@ -32,12 +33,13 @@ complete, and changes nothing.
 It also repairs a node whose files are damaged and that has no other replica: it keeps everything that is
 intact, and lists the messages that are lost.
 
-A fenced former primary serves again afterwards, without anything that happened at the other site. A
+A former primary serves again afterwards, without anything that happened at the other site. A
 standby stays a standby: start it, and promote it.
 
 If the new primary was lost during or after a rejoin, --former puts back the data that the rejoin has set
-aside. The node's present data is set aside in turn. With --force the node is then a member of its fenced
-cluster again, which understudy standby promote --force revives. With --force-new-cluster it is alone.
+aside. The node's present data is set aside in turn. With --force the node is then a member of the former
+primary again, which serves no clients until you run understudy standby promote --force. With
+--force-new-cluster it is alone.
 
 If only one data group has lost its majority, --group makes this node that group's only voter. The
 node stays in its cluster. Start it, and remove the group's other nodes from the cluster at once. If the

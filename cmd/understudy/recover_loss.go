@@ -41,7 +41,7 @@ func printRecoveryPlan(out io.Writer, p node.RecoveryPlan, asJSON bool) error {
 		fields["set_aside"] = append([]string{}, p.SetAside...)
 		return json.NewEncoder(out).Encode(fields)
 	}
-	lines := []string{fmt.Sprintf("The data is that of cluster %s (%s).", p.Cluster, p.Role)}
+	lines := []string{fmt.Sprintf("The data is that of cluster %s (%s).", p.Cluster, plain(p.Role))}
 	if p.Role == api.RoleFenced {
 		lines = append(lines, revivalLoss(p.GivesUp))
 	}

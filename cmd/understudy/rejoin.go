@@ -30,15 +30,15 @@ func rejoinCommand() *cobra.Command {
 
 Without --data and --source, send it to the new primary (--admin-url) while both clusters run. The nodes
 of the former primary rejoin inside their processes, and the command returns when all are voters of the
-new standby. Both sites must be paired or have --link-fence-token-file. Each node exports its unreplicated
-messages to lost-tail-ID.jsonl in its data directory, and keeps its old data in former/ID for 7 days.
+new standby. Each node exports its unreplicated messages to lost-tail-ID.jsonl in its data directory, and
+keeps its old data in former/ID for 7 days. Sites that are neither declared nor paired need --link-fence-token-file.
 
 With --data and --source, it prepares one stopped node instead, as follows.
 
 If possible, the node is rewound: its state at the promotion is rebuilt from its own disk and verified
 against the new primary, so that only later changes are replicated. This requires that the node's log
 reaches the promotion, and that the new primary still has its log since then (--link-hold-seconds).
-Otherwise the reason is printed and the node starts from an initial snapshot, as with --seed. A node
+Otherwise the reason is printed and the node starts from a new copy of the data, as with --seed. A node
 that was lagging when its cluster failed is left unchanged: use another one.
 
 Nothing is deleted. The old data is moved to a sibling directory, for "understudy standby lost-tail". Run
@@ -113,7 +113,7 @@ func commandsAfterRejoin(j *offline.Rejoin, id uint64, former string) []string {
 }
 
 func printRejoined(out io.Writer, r *offline.Rejoined, asJSON bool) error {
-	how := "The node will start from an initial snapshot of the new primary: " + r.Reason + "."
+	how := "The node will start from a new copy of the new primary's data: " + r.Reason + "."
 	if r.Way == "rewind" {
 		how = fmt.Sprintf("The node was rewound to the promotion: %d bytes of state from this disk, %d bytes from the primary, %.1f s.",
 			r.Bytes, r.LinkBytes, r.Seconds)
@@ -140,5 +140,5 @@ func (c *client) rejoinRunning(ctx context.Context) error {
 	if r.Reason != "" && !c.json {
 		fmt.Fprintln(c.Progress, r.Reason)
 	}
-	return c.result(r, "the former primary is now standby %s", r.Standby)
+	return c.result(r, "the former primary is now standby %s", c.site(r.Standby))
 }

@@ -22,7 +22,9 @@ func restoreCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore --from PLACE --data DIR",
 		Short: "Restore a backup into the data directory of a new cluster's first node",
-		Long: `Restore a backup into an empty data directory, for the first node of a new cluster. Vhosts, queues,
+		Long: `A declared deployment sets restore-from instead. For one vhost, see "understudy help vhosts restore".
+
+Restore a backup into an empty data directory, for the first node of a new cluster. Vhosts, queues,
 messages, users, policies and named sessions are restored as they were at the time --at, or at the
 latest recovery point. "understudy backup list" shows the available times. Then start the node on the
 directory; any number of nodes can join it with empty directories. Run this command as the user that

@@ -46,26 +46,27 @@ func (c *client) confirmForcedPromotion(in io.Reader, named string) error {
 // confirmRevival returns an error unless the operator names the cluster that a revival gives up, in a
 // flag or at a prompt.
 func (c *client) confirmRevival(in io.Reader, named string, p *api.LinkPlan) error {
-	fmt.Fprintf(c.Progress, "This cluster is fenced, and --force makes it serve again.\n%s\n%s\n"+
+	fmt.Fprintf(c.Progress, "This former primary serves no clients, and --force makes it serve again.\n%s\n%s\n"+
 		"If the other site is running, both sites may confirm messages (split brain).\n",
-		revivalLoss(p.GivesUp), recoveryPoint(p.CompleteUntil))
+		c.named(revivalLoss(p.GivesUp)), recoveryPoint(p.CompleteUntil))
 	if p.GivesUp == "" {
 		return nil
 	}
 	if named == "" && isTerminal(in) {
-		fmt.Fprint(c.Progress, "Type the other cluster's ID or its site's name to continue: ")
+		fmt.Fprint(c.Progress, "Type the other site's name or ID to continue: ")
 		named, _ = bufio.NewReader(in).ReadString('\n') // the end of input is a wrong ID
 	}
 	if !c.namesCluster(named, p.GivesUp) {
-		return fmt.Errorf("nothing was changed. To continue: understudy standby promote --force --other-site %s", safetext.ShellWord(p.GivesUp))
+		return fmt.Errorf("nothing was changed. To continue: understudy standby promote --force --other-site %s",
+			c.named(safetext.ShellWord(p.GivesUp)))
 	}
 	return nil
 }
 
-func printRevival(out io.Writer, p api.Promotion) error {
-	_, err := fmt.Fprintf(out, "cluster %s was revived\n%s\n"+
+func (c *client) printRevival(p api.Promotion) error {
+	_, err := fmt.Fprintf(c.out, "site %s is the primary again\n%s\n"+
 		"It has no standby now. If the setting sites lists the other site, start that with empty data directories. "+
 		"Otherwise run understudy standby unpair, and set up a standby as in docs/by-hand.md.\n",
-		p.Cluster, recoveryPoint(p.CompleteUntil))
+		c.site(p.Cluster), recoveryPoint(p.CompleteUntil))
 	return err
 }

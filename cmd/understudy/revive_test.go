@@ -24,7 +24,7 @@ func TestARevivalStatesItsLossAndNeedsTheLostClustersID(t *testing.T) {
 	}{
 		{"", "understudy standby promote --force --other-site lost", 0},
 		{"another", "nothing was changed", 0},
-		{"lost", "cluster own was revived", 1},
+		{"lost", "site own is the primary again", 1},
 	} {
 		out, errors, code := run(t, "standby", "promote", "--force", "--other-site="+c.named, "--admin-url", s.URL)
 		if revivals.Load() != c.revivals || (code == 0) != (c.revivals == 1) || !strings.Contains(out+errors, c.says) ||

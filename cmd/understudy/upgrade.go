@@ -2,7 +2,7 @@ package main
 
 import (
 	"fmt"
-	"strings"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -47,26 +47,27 @@ func upgradeStatus(c *client, _ []string) error {
 	if printed, err := c.get("/api/upgrade", &u); err != nil || printed {
 		return err
 	}
-	fmt.Fprintf(c.out, "feature level %d; %s\n\n", u.Level, outlook(u))
+	fmt.Fprintf(c.out, "%s\n\n", outlook(u))
 	if u.At == nil && u.PostponedUntil != 0 {
 		fmt.Fprintf(c.out, "the end of the upgrade is postponed until at least %s\n\n", console.Time(u.PostponedUntil))
 	}
 	rows := make([][]any, len(u.Readers))
 	for i, r := range u.Readers {
-		rows[i] = []any{r.Name, r.Version, r.Level}
+		rows[i] = []any{c.site(r.Name), r.Version, !slices.Contains(u.HeldBy, r.Name)}
 	}
-	return table(c.out, []string{"NAME", "VERSION", "READS LEVEL"}, rows)
+	return table(c.out, []string{"NAME", "VERSION", "UP TO DATE"}, rows)
 }
 
 // outlook describes the next step of an upgrade.
 func outlook(u api.Upgrade) string {
 	switch {
 	case len(u.HeldBy) > 0:
-		return fmt.Sprintf("level %d is blocked by %s, running an older version", u.Next, strings.Join(u.HeldBy, ", "))
+		return "the upgrade waits for the nodes and standbys that are not up to date"
 	case u.Level >= u.Next:
 		return "no upgrade is in progress"
 	case u.At == nil:
-		return fmt.Sprintf("every node supports level %d, and a downgrade is still possible", u.Next)
+		return "every node is upgraded, and a downgrade is still possible"
 	}
-	return fmt.Sprintf("level %d takes effect at %s, or with \"understudy upgrade finish\"; until then a downgrade is possible", u.Next, console.Time(*u.At))
+	return fmt.Sprintf("the upgrade becomes final at %s, or with \"understudy upgrade finish\"; until then a downgrade is possible",
+		console.Time(*u.At))
 }

@@ -40,7 +40,7 @@ func upgradeCheck(c *client, _ []string) error {
 }
 
 func printPreflight(c *client, r *preflight.Report) {
-	fmt.Fprintf(c.out, "Understudy %s, feature level %d. ", console.Cell(r.Version), r.Level)
+	fmt.Fprintf(c.out, "Understudy %s. ", console.Cell(r.Version))
 	applying, undecided := r.With(preflight.Applies), r.With(preflight.Undecided)
 	fmt.Fprintf(c.out, "Rows that apply: %d. Undecided: %d. Clear: %d.\n", len(applying), len(undecided), len(r.With(preflight.Clear)))
 	for _, row := range append(applying, undecided...) {

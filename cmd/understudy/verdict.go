@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"io"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -19,7 +18,7 @@ func (c *client) printVerdict(s *api.Status) {
 	for _, p := range s.Problems {
 		fmt.Fprintf(c.out, "%s: %s (%s, since %s)\n  %s\n  %s\n",
 			console.Cell(p.Severity), console.Cell(p.What), console.Cell(p.ID),
-			console.Time(p.Since), console.Cell(p.Why), console.Cell(p.Remedy))
+			console.Time(p.Since), console.Cell(c.named(p.Why)), console.Cell(c.named(p.Remedy)))
 	}
 	switch s.Verdict {
 	case api.VerdictOK:
@@ -29,14 +28,14 @@ func (c *client) printVerdict(s *api.Status) {
 			fmt.Fprintln(c.out, "unknown: "+console.Cell(text))
 		}
 	}
-	printNext(c.out, s.Problems)
+	c.printNext(s.Problems)
 	for _, p := range s.Accepted {
 		fmt.Fprintf(c.out, "accepted: %s (%s)\n", console.Cell(p.What), console.Cell(p.ID))
 	}
 }
 
 // printNext prints the command of the worst problem that has one.
-func printNext(out io.Writer, problems []api.Problem) {
+func (c *client) printNext(problems []api.Problem) {
 	i := slices.IndexFunc(problems, func(p api.Problem) bool { return p.Next != nil })
 	if i < 0 {
 		return
@@ -48,7 +47,7 @@ func printNext(out io.Writer, problems []api.Problem) {
 	if next.At == api.AtOtherSite {
 		label += ", at the other site"
 	}
-	fmt.Fprintf(out, "%s: %s\n", label, console.Cell(next.String()))
+	fmt.Fprintf(c.out, "%s: %s\n", label, console.Cell(c.named(next.String())))
 }
 
 // checkCodes are the exit codes of problems --check, as monitoring plugins have them.

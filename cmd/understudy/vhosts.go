@@ -113,14 +113,14 @@ func addVhost() *cobra.Command {
 	cmd.Flags().StringVar(&description, "description", "", "description of the vhost")
 	cmd.Flags().StringSliceVar(&tags, "tags", nil, "tags, separated by commas")
 	cmd.Flags().StringVar(&kind, "default-queue-type", "", "type of queues that are declared without one: classic, quorum or stream")
-	cmd.Flags().IntVar(&fragments, "fragments", 1, "spread the vhost's messages over this many Raft groups, at most 64")
+	cmd.Flags().IntVar(&fragments, "fragments", 1, "spread the vhost's messages over this many groups, at most 64")
 	return cmd
 }
 
 func moveVhost() *cobra.Command {
 	var m api.NewVhostMove
 	var cancel, noWait bool
-	cmd := verb("move NAME", "Move a virtual host to another Raft group, or split it over several", cobra.ExactArgs(1),
+	cmd := verb("move NAME", "Move a virtual host to another group, or split it over several", cobra.ExactArgs(1),
 		func(c *client, args []string) (err error) {
 			switch path := adminclient.VhostPath(args[0]) + "/move"; {
 			case cancel == (m != api.NewVhostMove{}) || (m.ToGroup != 0 && m.Fragments != 0):
@@ -139,8 +139,8 @@ func moveVhost() *cobra.Command {
 Messages are copied while clients work. The clients are then disconnected for a few seconds, and must
 reconnect. The move continues if this command is interrupted, and repeating the command waits for it.
 A move into fragments cannot be undone.`
-	cmd.Flags().Uint64Var(&m.ToGroup, "to-group", 0, "Raft group that gets the vhost")
-	cmd.Flags().IntVar(&m.Fragments, "fragments", 0, "spread the vhost over this many Raft groups, at most 64")
+	cmd.Flags().Uint64Var(&m.ToGroup, "to-group", 0, "Group that gets the vhost")
+	cmd.Flags().IntVar(&m.Fragments, "fragments", 0, "spread the vhost over this many groups, at most 64")
 	cmd.Flags().BoolVar(&cancel, "cancel", false, "cancel the vhost's move in progress")
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "return once the request is recorded")
 	return cmd

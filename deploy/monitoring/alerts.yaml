@@ -232,7 +232,7 @@ groups:
         for: 10s
         annotations:
           summary: "Two clusters may be serving clients"
-          remedy: "Stop the former primary, or let the promoted cluster fence it."
+          remedy: "Stop the former primary, or let the promoted cluster reach it, which makes it refuse clients."
 
       - alert: UnderstudyFormerPrimary
         expr: max by (broker, site, problem, severity, nodes) (understudy_problem{problem=~"fenced|lost-tail"})

@@ -120,7 +120,7 @@ var (
 	}
 	Holds = &Limit{
 		Name: "standbys and backups with retained log", Value: "16",
-		Effect: "Log retention ended for the one that was unreachable longest. It may need a new initial snapshot.",
+		Effect: "Log retention ended for the one that was unreachable longest. It may need a new copy of the data.",
 		Remedy: "Run fewer standbys and backups, and keep their names when they restart.",
 	}
 	Reports = &Limit{

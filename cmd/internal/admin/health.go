@@ -149,13 +149,13 @@ func (h *Handler) mayStop(w http.ResponseWriter, r *http.Request) {
 		}
 		if len(serving) <= len(g.Voters)/2 {
 			failed(w, api.Health{
-				Reason: fmt.Sprintf("Raft group %d would have no quorum of its %d voters without %s",
+				Reason: fmt.Sprintf("group %d would have no quorum of its %d voters without %s",
 					g.Group, len(g.Voters), strings.Join(missing, ", ")),
 			})
 			return
 		}
 		if broken.Connected(serving) <= len(g.Voters)/2 {
-			failed(w, api.Health{Reason: fmt.Sprintf("the other voters of Raft group %d do not all reach each other", g.Group)})
+			failed(w, api.Health{Reason: fmt.Sprintf("the other voters of group %d do not all reach each other", g.Group)})
 			return
 		}
 	}
@@ -232,9 +232,9 @@ func (h *Handler) whileRunning(next http.HandlerFunc) http.HandlerFunc {
 			}
 			for _, v := range h.state(r).VhostsNamed(names...) {
 				if (!v.Restoring || v.Name == vhost) && v.ClusterState[h.o.Cluster.Name()] == "stopped" {
-					which := fmt.Sprint("its Raft group ", v.Group)
+					which := fmt.Sprint("its group ", v.Group)
 					if v.Fragments > 0 {
-						which = fmt.Sprint("one of its Raft groups ", v.Groups)
+						which = fmt.Sprint("one of its groups ", v.Groups)
 					}
 					failed(w, api.Health{Reason: fmt.Sprintf("vhost '%s' is stopped: %s has no leader, or does not answer", v.Name, which)})
 					return

@@ -39,7 +39,7 @@ func (c *Config) bindNode(f *pflag.FlagSet) {
 	f.StringVar(&c.MetricsTLSKey, "metrics-tls-key", c.MetricsTLSKey, "private key of --metrics-tls-cert (PEM)")
 	f.BoolVar(&c.MetricsPerObject, "metrics-per-object", c.MetricsPerObject,
 		"on the metrics port, serve /metrics with a series for each queue, channel and connection instead of sums")
-	f.StringVar(&c.Peer, "peer", c.Peer, "address for Raft traffic between the nodes")
+	f.StringVar(&c.Peer, "peer", c.Peer, "address for traffic between the nodes")
 	f.StringVar(&c.ExtraListeners, "extra-listeners", c.ExtraListeners,
 		"further listen addresses: amqp://HOST:PORT, likewise amqps, mqtt, web-stomp and so on, or http for the admin port without TLS")
 }

@@ -53,7 +53,7 @@ func TestANodeAloneMayStopAndIsReadyOnceItIsRegisteredInEveryGroup(t *testing.T)
 	for _, g := range n.groups.All() { // a registered node has applied all earlier entries of the group
 		n.groups.SetRegistered(g, false)
 		if status, text := ask(t, n, "/health/ready"); status != http.StatusServiceUnavailable ||
-			!strings.Contains(text, fmt.Sprintf("catching up with Raft group %d", g)) {
+			!strings.Contains(text, fmt.Sprintf("catching up with group %d", g)) {
 			t.Errorf("without group %d: %d %s", g, status, text)
 		}
 		n.groups.SetRegistered(g, true)

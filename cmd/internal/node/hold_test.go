@@ -134,7 +134,7 @@ func TestAHoldThatIsLostShowsBeforeAndAfterAndANewSeedCuresIt(t *testing.T) {
 		asking()
 		eventually(t, "the hold is lost once nobody asks any more", func() bool { return only(t, source).State == "lost" })
 		if h := only(t, source); h.Holding || !strings.Contains(h.Reason, "unreachable for more than 12s") ||
-			!strings.Contains(h.Reason, "new initial snapshot") {
+			!strings.Contains(h.Reason, "new copy of the data") {
 			t.Errorf("lost: %+v", h)
 		}
 
@@ -143,7 +143,7 @@ func TestAHoldThatIsLostShowsBeforeAndAfterAndANewSeedCuresIt(t *testing.T) {
 			l := standby.site.Link()
 			h := l.Sources[0].Hold
 			for _, g := range l.Groups {
-				if g.State == "halted" && strings.Contains(*g.Error, "a new initial snapshot is needed") {
+				if g.State == "halted" && strings.Contains(*g.Error, "a new copy of the data is needed") {
 					return h != nil && h.State == "lost"
 				}
 			}

@@ -84,7 +84,7 @@ func TestTheFeatureLevelStaysWhileAStandbyReadsLess(t *testing.T) {
 		if l := source.site.Link().Level; l.Now != entry.Level || l.Reads != newest || l.HeldBy != reader {
 			t.Errorf("shown as %+v", l)
 		}
-		wantError(t, source.FinishUpgrade(t.Context()), "not supported by "+reader)
+		wantError(t, source.FinishUpgrade(t.Context()), "an older version still runs on "+reader)
 		standby = startNewer(t, to)
 		awaits(t, source)
 		if err := source.FinishUpgrade(t.Context()); err != nil {
@@ -113,7 +113,7 @@ func TestNodesCanBeDowngradedUntilTheUpgradeIsFinished(t *testing.T) {
 		eventually(t, "the others know what it reads", func() bool { return second.Upgrade(t.Context()).Next == newest })
 		for _, n := range []*Node{first, second} {
 			err := n.FinishUpgrade(t.Context())
-			wantError(t, err, "not supported by node 2")
+			wantError(t, err, "an older version still runs on node 2")
 			if !errors.As(err, new(api.Conflict)) {
 				t.Errorf("%T is no conflict", err)
 			}

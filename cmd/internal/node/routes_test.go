@@ -306,7 +306,7 @@ func TestEveryRouteAnswersAlikeWithAndWithoutAReplica(t *testing.T) {
 		for _, route := range recordedRoutes(t, "GET") {
 			for i, path := range requestsOf(route, "far") {
 				if status, body := nodetest.Ask(t, first, path); needsGroup(route) &&
-					(status != http.StatusServiceUnavailable || !strings.Contains(body, "Raft group")) {
+					(status != http.StatusServiceUnavailable || !strings.Contains(body, "group 1")) {
 					t.Errorf("GET %s while the group is down: %d %.200s", path, status, body)
 				}
 				path = requestsOf(route, "near")[i]
@@ -322,7 +322,7 @@ func TestEveryRouteAnswersAlikeWithAndWithoutAReplica(t *testing.T) {
 			{Method: "GET", Path: "/api/overview", Status: 200, Says: `"unavailable_vhosts":[`},
 			{Method: "GET", Path: "/api/vhosts/far", Status: 200, Says: `"stopped"`},
 			{Method: "GET", Path: "/health/ready", Status: 200},
-			{Method: "DELETE", Path: "/api/policies/far/it", Status: 503, Says: "no replica of Raft group"},
+			{Method: "DELETE", Path: "/api/policies/far/it", Status: 503, Says: "no replica of group"},
 			{Method: "POST", Path: "/api/definitions/far", Body: `{"queues":[{"name":"new"}]}`, Status: 503},
 			{Method: "PUT", Path: "/api/queues/near/new", Body: `{}`, Status: 201},
 			{Method: "DELETE", Path: "/api/vhosts/near", Status: 204},

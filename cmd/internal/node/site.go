@@ -72,7 +72,7 @@ func (n *Node) fetchSeed(ctx context.Context) (err error) {
 			if wayBack := rejoin.WayBack(n.dir); wayBack != "" {
 				remedy = rejoin.RebuiltPrimaryRemedy + " " + wayBack
 			}
-			n.serveStarting("the node is downloading the initial snapshot from the primary. "+remedy, pages)
+			n.serveStarting("the node is downloading a copy of the data from the primary. "+remedy, pages)
 		},
 	})
 	return err

@@ -87,5 +87,5 @@ func TestCtlReadsAStandbyAndChangesItOnlyAfterItsPromotion(t *testing.T) {
 	_, err := standby.Switchover(t.Context(), 0)
 	must(t, err)
 	standby.soonPrints("add_vhost new", 0, "")
-	primary.soonPrints("add_vhost old", unavailable, "fenced")
+	primary.soonPrints("add_vhost old", unavailable, "no longer the primary")
 }

@@ -37,7 +37,7 @@ func TestTheCheckFindsNoRowForANewClusterOfThePreviousRelease(t *testing.T) {
 		t.Errorf("exit code %d, and %q", code, applying)
 	}
 	text, _ := r.command(harness.Binary(t), "upgrade", "check")
-	for _, part := range []string{previous(t).Version + ", feature level", "undecided: "} {
+	for _, part := range []string{previous(t).Version + ". Rows that apply", "undecided: "} {
 		if !strings.Contains(text, part) {
 			t.Errorf("%q is missing from:\n%s", part, text)
 		}

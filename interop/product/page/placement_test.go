@@ -69,7 +69,7 @@ func TestTheUIShowsZonesReplicasMovesAndClasses(t *testing.T) {
 	b.await("the end of the move", func() bool { return b.section("moves") == "" })
 
 	c.Node(3).Kill9()
-	b.shows("No quorum in Raft group 2", "No quorum in group 2")
+	b.shows("The vhosts of this group are unavailable", "No quorum in group 2")
 	b.notGreen("without a group", ".top, .banner, .status")
 	b.check("placement", oneAppearance(2))
 }

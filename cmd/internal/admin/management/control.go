@@ -59,7 +59,7 @@ func (c *Cluster) controlGroup(
 // notApplied returns the error for a command that was not applied in time.
 func (c *Cluster) notApplied(group uint64) error {
 	if c.groups.Status(group).Leader == 0 {
-		return api.Unavailable{Err: fmt.Errorf("no quorum: Raft group %d has no leader; a majority of the nodes must be running", group)}
+		return api.Unavailable{Err: fmt.Errorf("no quorum: group %d has no leader; a majority of the nodes must be running", group)}
 	}
 	return api.Unavailable{Err: fmt.Errorf("group %d did not apply the change within %v: it may still be applied, so check before retrying",
 		group, controlTimeout)}

@@ -128,7 +128,7 @@ func (s *Service) SpreadRules(ctx context.Context) error {
 	}
 	for ids := s.propose(ctx, s.o.Groups.Data()); len(ids) > 0; ids = s.propose(ctx, ids) {
 		if !task.Sleep(ctx, spreadPause) {
-			return fmt.Errorf("the rules have not reached Raft group %d yet: see understudy problems, and try again", ids[0])
+			return fmt.Errorf("the rules have not reached group %d yet: see understudy problems, and try again", ids[0])
 		}
 	}
 	return nil

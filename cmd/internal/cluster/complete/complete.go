@@ -95,7 +95,7 @@ func (f *Filling) Reason(set *groups.Set, ready func() error) string {
 	}
 	for _, r := range Missing(set) {
 		if !r.Blocked { // waiting would not help
-			return fmt.Sprintf("%v: Raft group %d: %s", api.ErrFilling, r.Group, r.Reason)
+			return fmt.Sprintf("%v: group %d: %s", api.ErrFilling, r.Group, r.Reason)
 		}
 	}
 	f.done.Store(true)

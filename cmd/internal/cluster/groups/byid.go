@@ -236,9 +236,9 @@ func (s *Set) NotServing(id uint64) error {
 	case s.Replica(id) == nil:
 		return fmt.Errorf("group %d: %w", id, ErrNoReplica)
 	case voters == 0:
-		return fmt.Errorf("this node is waiting for the other nodes to add it to Raft group %d", id)
+		return fmt.Errorf("this node is waiting for the other nodes to add it to group %d", id)
 	case status.Leader != 0:
-		return fmt.Errorf("this node is catching up with Raft group %d", id)
+		return fmt.Errorf("this node is catching up with group %d", id)
 	case status.Founding && len(absent) > 0:
 		return fmt.Errorf("no quorum: %d of %d nodes reachable; a new cluster needs all to answer, and node %d has not",
 			reachable, voters, absent[0])
@@ -246,5 +246,5 @@ func (s *Set) NotServing(id uint64) error {
 		return fmt.Errorf("no quorum: %d of %d nodes reachable, %d needed; start the other nodes or repair the network",
 			reachable, voters, voters/2+1)
 	}
-	return fmt.Errorf("electing a leader for Raft group %d", id)
+	return fmt.Errorf("electing a leader for group %d", id)
 }

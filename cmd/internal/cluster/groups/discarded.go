@@ -8,7 +8,7 @@ import "fmt"
 func (s *Set) AwaitedSnapshot(ids []uint64) error {
 	for _, id := range ids {
 		if g := s.Status(id); g.Remote && g.Applied > 0 && g.Leader != 0 && len(g.Voters) == 0 {
-			return fmt.Errorf("the node waits for a snapshot of Raft group %d: see understudy problems", id)
+			return fmt.Errorf("the node waits for a snapshot of group %d: see understudy problems", id)
 		}
 	}
 	return nil

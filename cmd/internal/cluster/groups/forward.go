@@ -118,7 +118,7 @@ type outcome struct {
 }
 
 func unavailable(group uint64, cause error) error {
-	return fmt.Errorf("%w: no replica of Raft group %d answers (%w); check its nodes with understudy status", ErrUnavailable, group, cause)
+	return fmt.Errorf("%w: no replica of group %d answers (%w); check its nodes with understudy status", ErrUnavailable, group, cause)
 }
 
 // firstDown returns the error of the first of a group's nodes that has not responded.

@@ -292,7 +292,7 @@ func (s *Set) ReadOnly() error {
 	}
 	if s.Fenced() { // the state machines would ignore the change
 		fence := s.Link(System).Fence
-		return api.Unavailable{Err: errors.New("fenced, so make changes on the new primary; " + fence.Reason())}
+		return api.Unavailable{Err: errors.New("no longer the primary, so make changes on the new primary; " + fence.Reason())}
 	}
 	return nil
 }

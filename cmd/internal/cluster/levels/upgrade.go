@@ -54,7 +54,7 @@ func (s *Service) FinishUpgrade(ctx context.Context) error {
 	u := s.Upgrade(nil)
 	if len(u.HeldBy) > 0 {
 		return api.Conflict{
-			Err: fmt.Errorf("feature level %d is not supported by %s: upgrade there first", u.Next, strings.Join(u.HeldBy, ", ")),
+			Err: fmt.Errorf("an older version still runs on %s: upgrade there first", strings.Join(u.HeldBy, ", ")),
 		}
 	}
 	raised := func() bool {
@@ -73,7 +73,7 @@ func (s *Service) FinishUpgrade(ctx context.Context) error {
 	if err == nil {
 		err = s.o.Dir.RaiseLevel(u.Next)
 	} else if ctx.Err() != nil {
-		err = errors.New("the feature level is not raised in every Raft group yet, but may still be: check understudy upgrade status")
+		err = errors.New("the upgrade is not final everywhere yet, but may still become so: check understudy upgrade status")
 	}
 	if err != nil {
 		return api.Unavailable{Err: err}

@@ -105,7 +105,7 @@ func Spread(ctx context.Context, set *groups.Set, ids []uint64) error {
 			return nil
 		}
 		if !task.Sleep(ctx, spreadPause) {
-			return fmt.Errorf("the replication mode has not reached Raft group %d yet: see understudy problems, and try again", ids[0])
+			return fmt.Errorf("the replication mode has not reached group %d yet: see understudy problems, and try again", ids[0])
 		}
 	}
 }

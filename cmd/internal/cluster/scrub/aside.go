@@ -93,7 +93,7 @@ func setFlag(dir *datadir.Dir, name string, set bool) error {
 func (s *Service) startOver(ctx context.Context, cause error) error {
 	voters := s.otherVoters()
 	if slices.ContainsFunc(voters, func(others []uint64) bool { return len(others) == 0 }) {
-		return errors.New("a Raft group has no other intact replica: move its messages elsewhere before this node stops")
+		return errors.New("a group has no other intact replica: move its messages elsewhere before this node stops")
 	}
 	e := s.ask(ctx)
 	for _, id := range slices.Concat(voters...) {

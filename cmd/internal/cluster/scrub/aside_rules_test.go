@@ -22,7 +22,7 @@ func TestAStoppedNodeGivesUpOnlyDataThatOthersHave(t *testing.T) {
 	check(t, "% prepare", "has aside no-vote", facts.Table{
 		"alone record give-up":         "(no reachable node has an intact copy) has=log has=store",
 		"record give-up":               "(ok) aside=log aside=store no-vote",
-		"record damaged=other give-up": "(in Raft group 0, node 2 must first repair or...) has=log has=store",
+		"record damaged=other give-up": "(in group 0, node 2 must first repair or...) has=log has=store",
 		"record keep give-up":          "(no reachable node has an intact copy) has=log has=store",
 		"record give-up keep":          "(ok) has=log has=store",
 	})
@@ -31,10 +31,10 @@ func TestAStoppedNodeGivesUpOnlyDataThatOthersHave(t *testing.T) {
 func TestARunningNodeStartsOverOnlyBesideAnIntactReplica(t *testing.T) {
 	check(t, "% start-over", "decided restart", facts.Table{
 		"":                             "(ok) decided restart",
-		"alone":                        "(a Raft group has no other intact replica: move...)",
-		"stopped":                      "(a Raft group has no other intact replica: move...)",
+		"alone":                        "(a group has no other intact replica: move...)",
+		"stopped":                      "(a group has no other intact replica: move...)",
 		"damaged=other":                "(node 2 must first repair or complete its own data)",
-		"damaged=other unusable=other": "(in Raft group 0, no other replica is complete and intact)",
+		"damaged=other unusable=other": "(in group 0, no other replica is complete and intact)",
 		"stream-gap=other":             "(node 2 must first repair or complete its own data)",
 		"disk-fails":                   "(injected error)",
 		"mounted":                      "(/data/store is a mount point, which cannot be moved...)",
@@ -72,7 +72,7 @@ func TestOnlyACompleteCopyElsewhereReplacesDataThatWasSetAside(t *testing.T) {
 		"give-up":                                "(ok) earlier=log",
 		"give-up step":                           "(ok) earlier=log",
 		"give-up prepare disk-low step":          "(ok)",
-		"stream-gap=other nowhere=other give-up": "(in Raft group 1, no other replica is complete...) aside=log aside=store",
+		"stream-gap=other nowhere=other give-up": "(in group 1, no other replica is complete...) aside=log aside=store",
 	})
 }
 

@@ -77,7 +77,7 @@ func (e Evidence) OnlyAnotherClusterCalls() bool { return e.foreign && len(e.ans
 func (e Evidence) Allows(loss Loss, groups ...uint64) error {
 	for _, group := range groups {
 		if err := e.allowsIn(loss, group); err != nil {
-			return fmt.Errorf("in Raft group %d, %w", group, err)
+			return fmt.Errorf("in group %d, %w", group, err)
 		}
 	}
 	return nil
@@ -189,5 +189,5 @@ func (e Evidence) AllowsEmptying(group, end uint64) error {
 			return e.Allows(Replica, group)
 		}
 	}
-	return fmt.Errorf("in Raft group %d, the other voters have not continued without this node", group)
+	return fmt.Errorf("in group %d, the other voters have not continued without this node", group)
 }

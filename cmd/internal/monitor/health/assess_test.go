@@ -587,7 +587,7 @@ func TestOnlyAReadyNodeOfAPrimaryIsActive(t *testing.T) {
 	for want, c := range map[string]changes{
 		"true true primary ":                                    {dead(2)},
 		"true false standby this cluster is a standby":          {asStandby},
-		"true false fenced this cluster is fenced":              {fenced},
+		"true false fenced this cluster is a former primary":    {fenced},
 		"false false primary no quorum: 1 of 3 nodes reachable": {dead(2, 3), leaderless},
 		"false false primary group 1 is stalled":                {stalled},
 	} {

@@ -163,7 +163,7 @@ func failingAutoBackup(f *Facts) []api.Problem {
 		if !b.Until.IsZero() {
 			p.Why = "Its recovery point is " + b.Until.Format(time.RFC3339) + "."
 		}
-		p.Remedy = "Check the speed of the destination, that every Raft group has a quorum, and the log of " + b.Node + "."
+		p.Remedy = "Check the speed of the destination, that the cluster has a quorum for every vhost, and the log of " + b.Node + "."
 	default:
 		return nil
 	}

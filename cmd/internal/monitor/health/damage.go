@@ -44,7 +44,7 @@ func damagedFiles(f *Facts) []api.Problem {
 	switch {
 	case f.Standby:
 		p.Remedy = "Keep the primary reachable, and all nodes running. If the repair still waits, " +
-			"give the standby a new initial snapshot: " + newSnapshotRemedy
+			"give the standby a new copy of the data: " + newSnapshotRemedy
 	case len(f.Link.standbys()) > 0:
 		p.Remedy = "Keep the standby connected, which supplies damaged messages. If the repair still waits, switch over to it. " +
 			"Without the standby: " + p.Remedy

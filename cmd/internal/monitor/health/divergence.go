@@ -19,10 +19,10 @@ func DescribeLoss(standby string, d wire.Divergence) string {
 	case !d.Found():
 		return text + ", as the witness's record shows"
 	case d.Standby > d.Primary:
-		return fmt.Sprintf("%s. The standby has more: its Raft group %d ends at entry %d, and the primary's at %d",
+		return fmt.Sprintf("%s. The standby has more: its group %d ends at entry %d, and the primary's at %d",
 			text, d.Group, d.Standby, d.Primary)
 	}
-	return fmt.Sprintf("%s, and has written others in their place. Its Raft group %d ends at entry %d, and the standby's at %d",
+	return fmt.Sprintf("%s, and has written others in their place. Its group %d ends at entry %d, and the standby's at %d",
 		text, d.Group, d.Primary, d.Standby)
 }
 

@@ -49,7 +49,7 @@ func (f *Facts) fitness() Fitness {
 	case !s.Ready:
 		x.Obstacle = "it is not ready: " + s.Reason
 	case s.Quorum.Tolerates < 0:
-		x.Obstacle = "a Raft group has no quorum"
+		x.Obstacle = "some of its data has no quorum"
 	}
 	return x
 }
@@ -76,7 +76,7 @@ func (c *Cluster) unusableGroup() string {
 		hasCopy := func(id uint64) bool { return api.FindIncomplete(unusable[id], g.ID) == nil }
 		if len(voters) > 0 && !slices.ContainsFunc(voters, hasCopy) {
 			reason := api.FindIncomplete(unusable[voters[0]], g.ID).Reason
-			return fmt.Sprintf("Raft group %d has no complete copy (%s: %s)", g.ID, api.NodeName(voters[0]), reason)
+			return fmt.Sprintf("group %d has no complete copy (%s: %s)", g.ID, api.NodeName(voters[0]), reason)
 		}
 	}
 	return ""

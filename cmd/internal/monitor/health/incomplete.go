@@ -42,7 +42,7 @@ func incompleteReplicas(f *Facts) []api.Problem {
 	first := f.IncompleteReplicas[0]
 	return []api.Problem{{
 		ID: api.ProblemReplicaIncomplete, Severity: api.Warning, Node: f.name(),
-		What:   f.name() + " has no complete copy of Raft " + counted("group", groups),
+		What:   f.name() + " has no complete copy of " + counted("group", groups),
 		Why:    fmt.Sprintf("In group %d, %s. Until then, fewer nodes may fail.", first.Group, first.Reason),
 		Remedy: "Start any member that is down. Stop no other node, and replace no other volume, until the node has copied the data.",
 	}}
@@ -51,7 +51,7 @@ func incompleteReplicas(f *Facts) []api.Problem {
 func revertedGroup(g Group) api.Problem {
 	return api.Problem{
 		ID: api.ProblemWritesLost, Severity: api.Warning, About: fmt.Sprint("group ", g.ID),
-		What: fmt.Sprintf("Raft group %d may have lost confirmed messages", g.ID),
+		What: fmt.Sprintf("Group %d may have lost confirmed messages", g.ID),
 		Why: fmt.Sprintf("Its only replica was on a data directory that was an older copy, or damaged. It continued from there at %s.",
 			g.LostAt.UTC().Format(time.RFC3339)),
 		Remedy: "Publish the missing messages again, or restore the group's vhosts from a backup. A standby may still have them.",

@@ -89,7 +89,7 @@ func overruns(f *Facts) (found []api.Problem) {
 			}
 			found = append(found, api.Problem{
 				ID: api.ProblemWorkLimit, Severity: api.Warning, Vhost: o.Vhost, About: fmt.Sprintf("group %d, %s", group, verb),
-				What:   fmt.Sprintf("Messages were %s at the work limit in Raft group %d, %d times", verb, group, o.Count),
+				What:   fmt.Sprintf("Messages were %s at the work limit in group %d, %d times", verb, group, o.Count),
 				Why:    "The last time, " + o.Text + ".",
 				Remedy: "Simplify the bindings of that exchange. Held messages are then delivered automatically.",
 			})

@@ -57,7 +57,7 @@ func splitBrain(f *Facts) []api.Problem {
 	p := api.Problem{
 		ID: api.ProblemSplitBrain, Severity: api.Critical, What: "Split brain: two clusters may be serving clients",
 		Why: sentence("The reason: " + f.Link.SplitBrain),
-		Remedy: "Stop the former primary, or let the promoted cluster fence it: that needs the network" + token + ". " +
+		Remedy: "Stop the former primary, or let the promoted cluster make it refuse clients: that needs the network" + token + ". " +
 			"Then list its unreplicated messages: understudy standby lost-tail. " +
 			"If the other site is permanently lost, run: understudy standby unpair --force",
 	}
@@ -94,14 +94,14 @@ func fencedCluster(f *Facts) []api.Problem {
 		return nil
 	}
 	p := api.Problem{
-		ID: api.ProblemFenced, Severity: api.Warning, What: "This cluster is fenced and serves no clients",
+		ID: api.ProblemFenced, Severity: api.Warning, What: "This former primary serves no clients",
 		Why:    "Cluster " + f.Fence.By.Cluster + " was promoted in its place.",
 		Remedy: "Send clients to the promoted cluster. After a failover, check for unreplicated messages with understudy standby lost-tail. Then " + rejoinRemedy,
 	}
 	switch n := f.Link.Unreplicated; {
 	case f.Fence.By.Number == 0:
 		p.Severity = api.Critical
-		p.Why = "It was fenced for a switchover, and the standby has not reported its promotion."
+		p.Why = "It stopped serving for a switchover, and the standby has not reported its promotion."
 		p.Remedy = "On the standby, check understudy standby status. Complete the switchover there, or run on the standby: understudy standby cancel"
 	case f.Link.Lossless:
 		p.Why += " It has every message that was confirmed here."
@@ -109,7 +109,7 @@ func fencedCluster(f *Facts) []api.Problem {
 	case n > 0:
 		p.ID = api.ProblemLostTail
 		p.Severity = api.Critical
-		p.What = "This cluster is fenced and has unreplicated messages"
+		p.What = "This former primary serves no clients and has unreplicated messages"
 		p.Why += fmt.Sprintf(" It lacks at least %d %s published here.",
 			n, plural(int(min(n, 2)), "message that was", "messages that were"))
 		p.Remedy = "Save or replay them with understudy standby lost-tail. Then " + rejoinRemedy

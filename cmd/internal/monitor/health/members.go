@@ -54,7 +54,7 @@ func (c *Cluster) Service() api.Status {
 	case s.Role == api.RoleStandby:
 		s.Reason = "this cluster is a standby: it serves no clients until it is promoted"
 	case s.Role == api.RoleFenced:
-		s.Reason = "this cluster is fenced: another cluster serves the clients"
+		s.Reason = "this cluster is a former primary: another cluster serves the clients"
 	default:
 		s.Active = true
 	}
@@ -250,7 +250,7 @@ func partitions(f *Facts) []api.Problem {
 	}
 	if slices.ContainsFunc(f.in(api.NodeNotReady), func(m *Member) bool { return slices.Contains(nodes, api.NodeName(m.ID)) }) {
 		p.Severity = api.Critical
-		p.Why = p.Why + " A node that cannot reach the leader of a Raft group does not serve that group's vhosts."
+		p.Why = p.Why + " A node that cannot reach the leader of a group does not serve that group's vhosts."
 	}
 	return []api.Problem{p}
 }
@@ -274,7 +274,7 @@ func leaderlessGroups(f *Facts) []api.Problem {
 	}
 	p := api.Problem{
 		ID: api.ProblemNoLeader, Severity: api.Critical,
-		What:   "No leader in Raft " + counted("group", groups) + " on " + f.name(),
+		What:   "No leader in " + counted("group", groups) + " on " + f.name(),
 		Why:    "A quorum is reachable, but no election has succeeded. The vhosts of these groups are unavailable on this node.",
 		Remedy: "Check the nodes' logs, disks and load, and the network between their peer ports.",
 	}
@@ -305,7 +305,7 @@ func leaderlessGroups(f *Facts) []api.Problem {
 func (f *Facts) unreadyRemedy(id uint64) string {
 	for _, g := range f.Groups {
 		if f.hasMember(id) && slices.Contains(g.Removed, id) {
-			return fmt.Sprintf("Raft group %d has given this node up, in a recovery or an unfinished removal. "+
+			return fmt.Sprintf("Group %d has given this node up, in a recovery or an unfinished removal. "+
 				"Remove it from the cluster: understudy nodes delete %d", g.ID, id)
 		}
 	}

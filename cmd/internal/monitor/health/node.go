@@ -40,7 +40,7 @@ func stoppedGroups(f *Facts) (found []api.Problem) {
 		}
 		p := api.Problem{
 			ID: api.ProblemGroupStopped, Severity: api.Critical, Node: f.name(), About: fmt.Sprintf("group %d", g.ID),
-			What: fmt.Sprintf("Raft group %d has stopped on %s", g.ID, f.name()), Why: g.Error,
+			What: fmt.Sprintf("Group %d has stopped on %s", g.ID, f.name()), Why: g.Error,
 			Remedy: "Restart the node. If that does not help, remove it from the cluster and join it again with an empty data directory.",
 		}
 		if strings.Contains(g.Error, ", command id ") {
@@ -66,7 +66,7 @@ func stalledGroups(f *Facts) []api.Problem {
 	about := counted("group", groups)
 	return []api.Problem{{
 		ID: api.ProblemGroupStalled, Severity: api.Critical, Node: f.name(), About: about,
-		What:   "Raft " + about + plural(len(groups), " is", " are") + " stalled on " + f.name(),
+		What:   counted("Group", groups) + plural(len(groups), " is", " are") + " stalled on " + f.name(),
 		Why:    "Applying " + list(entries) + " has not finished for seconds. Clients of the affected vhosts wait.",
 		Remedy: "Check the node's disk and CPU. A restart applies the entry again: see docs/troubleshooting.md.",
 	}}
@@ -79,7 +79,7 @@ func damagedStreams(f *Facts) (found []api.Problem) {
 			Severity: api.Critical,
 			About:    name,
 			What:     fmt.Sprintf("The stream %s has lost %d messages", name, n),
-			Why:      "No node has an intact copy. Readers that reach them are cancelled, and new backups and initial snapshots omit them.",
+			Why:      "No node has an intact copy. Readers that reach them are cancelled, and new backups and standbys omit them.",
 			Remedy: "If another site exists, keep it connected: the node requests them there every minute. " +
 				"Start readers after the gap: the nodes' logs have the offsets. An older backup may contain the messages.",
 		})

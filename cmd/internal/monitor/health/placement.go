@@ -73,7 +73,7 @@ func missingReplicas(f *Facts) []api.Problem {
 		return nil
 	}
 	p := api.Problem{
-		ID: api.ProblemFewReplicas, Severity: api.Warning, What: "Too few replicas in Raft " + counted("group", groups),
+		ID: api.ProblemFewReplicas, Severity: api.Warning, What: "Too few replicas in " + counted("group", groups),
 		Why:    "The placement rules ask for more replicas, and the cluster has nodes for them. Until they exist, fewer nodes may fail.",
 		Remedy: "Wait until the replicas are copied. To see the progress: understudy groups plan",
 	}
@@ -145,7 +145,7 @@ func stuckMoves(f *Facts) (found []api.Problem) {
 		move := placement.Move{Group: m.Group, Kind: placement.Kind(m.Kind), From: m.From, To: m.To, Reason: m.Reason}
 		found = append(found, api.Problem{
 			ID: api.ProblemMoveStuck, Severity: api.Warning, About: fmt.Sprint("group ", m.Group),
-			What:   fmt.Sprintf("A move in Raft group %d has not ended", m.Group),
+			What:   fmt.Sprintf("A move in group %d has not ended", m.Group),
 			Why:    fmt.Sprintf("It began %v ago, and its step is %s (%v).", age.Round(time.Minute), m.Step, move),
 			Remedy: "A large replica takes this long to copy. Otherwise find out what the move waits for: understudy groups plan",
 		})
@@ -173,7 +173,7 @@ func blockedDrains(f *Facts) (found []api.Problem) {
 func lostUnconfirmedWrites(g Group) api.Problem {
 	return api.Problem{
 		ID: api.ProblemWritesLost, Severity: api.Warning, About: fmt.Sprint("group ", g.ID),
-		What: fmt.Sprintf("Raft group %d may have lost its last 100 ms of acknowledgements and unconfirmed messages", g.ID),
+		What: fmt.Sprintf("Group %d may have lost its last 100 ms of acknowledgements and unconfirmed messages", g.ID),
 		Why: fmt.Sprintf("Its rule has sync: confirmed, and the hosts of a majority of its replicas failed together. "+
 			"It continued at %s with every confirmed message.", g.LostAt.UTC().Format(time.RFC3339)),
 		Remedy: "Expect repeated deliveries, which are flagged as redelivered. Resend messages that were published without confirms.",
@@ -195,10 +195,11 @@ func lostWrites(f *Facts) (found []api.Problem) {
 		}
 		found = append(found, api.Problem{
 			ID: api.ProblemWritesLost, Severity: api.Warning, About: fmt.Sprint("group ", g.ID),
-			What: fmt.Sprintf("Raft group %d may have lost its last 100 ms of confirmed messages", g.ID),
+			What: fmt.Sprintf("Group %d may have lost its last 100 ms of confirmed messages", g.ID),
 			Why: fmt.Sprintf("Its rule has sync: memory, and the hosts of a majority of its replicas failed together. It continued from the longest log at %s.",
 				g.LostAt.UTC().Format(time.RFC3339)),
-			Remedy: "Publish the messages from just before the failure again. Check the standby, which may need a new initial snapshot: understudy standby status",
+			Remedy: "Publish the messages from just before the failure again. " +
+				"Check the standby, which may need a new copy of the data: understudy standby status",
 		})
 	}
 	return found

@@ -101,7 +101,7 @@ var placementStates = []state{
 	{"move-stuck", "vhosts move 'my shop' --cancel", changes{movedVhost("my shop", api.VhostMoveCopying, time.Hour)}},
 	{"vhost-data-missing!", "vhosts delete shop", changes{movedVhost("shop", api.VhostMoveFailed, time.Hour, 2)}},
 	{"drain-blocked drain-blocked drain-blocked", "only 2 can hold replicas", changes{grown, draining(3, 4, 5), placed}},
-	{"recent-writes-lost", "group 1 may have lost", changes{on(2, lostAt(time.Hour)), on(3, lostAt(time.Minute))}},
+	{"recent-writes-lost", "Group 1 may have lost", changes{on(2, lostAt(time.Hour)), on(3, lostAt(time.Minute))}},
 	{"primary-unhealthy!", "its group-without-quorum", changes{asStandby, behind, alert(api.ProblemGroupQuorum)}},
 }
 

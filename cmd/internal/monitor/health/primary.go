@@ -180,7 +180,7 @@ func expiringRetention(f *Facts, r *Reader) (p api.Problem, found bool) {
 	switch {
 	case !r.Holding:
 		p.Severity, p.What = api.Critical, "The log is no longer retained for the standby on "+f.name()
-		p.Why = fmt.Sprintf("%s may need a new initial snapshot: %s.", r.Name, cmp.Or(r.Reason, "entries that it needs are gone"))
+		p.Why = fmt.Sprintf("%s may need a new copy of the data: %s.", r.Name, cmp.Or(r.Reason, "entries that it needs are gone"))
 	case duration(r.Silent) > f.Link.Retention/2:
 		p.What = "The standby is not connected, and log retention is running out on " + f.name()
 		p.Why = fmt.Sprintf("%s has not called for %v. The log is retained for %v (--link-hold-seconds).",
@@ -193,7 +193,7 @@ func expiringRetention(f *Facts, r *Reader) (p api.Problem, found bool) {
 		return p, false
 	}
 	if r.Connected() {
-		p.Remedy = "Free disk space or raise --link-hold-disk-percent. If the standby has halted, give it a new initial snapshot."
+		p.Remedy = "Free disk space or raise --link-hold-disk-percent. If the standby has halted, give it a new copy of the data."
 	}
 	return p, true
 }

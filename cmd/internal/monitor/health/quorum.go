@@ -80,7 +80,7 @@ func groupsWithoutQuorum(f *Facts) []api.Problem {
 	slices.SortFunc(nodes, byNumber)
 	nodes = slices.Compact(nodes)
 	return []api.Problem{{
-		ID: api.ProblemGroupQuorum, Severity: api.Critical, Nodes: nodes, What: "No quorum in Raft " + counted("group", groups),
+		ID: api.ProblemGroupQuorum, Severity: api.Critical, Nodes: nodes, What: "No quorum in " + counted("group", groups),
 		Why: fmt.Sprintf("%s %s down or removed. The vhosts of %s are unavailable; other groups are not affected.%s",
 			list(nodes), plural(len(nodes), "is", "are"), plural(len(groups), "this group", "these groups"), doubt),
 		Remedy: "Start those nodes, or repair the network. " + f.lossRemedy(first, f.absentFrom(first, absent)),

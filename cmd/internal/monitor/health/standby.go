@@ -193,7 +193,7 @@ func (l *Link) haltedReplication() api.Problem {
 	p := api.Problem{
 		ID: api.ProblemLinkHalted, Severity: api.Critical, What: "Replication has halted on ",
 		Why:    sentence("The reason: " + DescribeLoss(l.Ahead, l.Divergence)),
-		Remedy: "Give the standby a new initial snapshot: " + newSnapshotRemedy,
+		Remedy: "Give the standby a new copy of the data: " + newSnapshotRemedy,
 	}
 	if l.PassedOver {
 		p.Why = "The primary has handed over to another standby, whose messages this one does not receive."
@@ -203,12 +203,12 @@ func (l *Link) haltedReplication() api.Problem {
 	}
 	g := l.halted()
 	if g != nil {
-		p.Why = sentence(fmt.Sprintf("Raft group %d: %s", g.Group, errorOf(g, "its history differs from the primary's")))
+		p.Why = sentence(fmt.Sprintf("Group %d: %s", g.Group, errorOf(g, "its history differs from the primary's")))
 	}
 	primaryHasAll := l.Divergence.GivenUp || (g != nil && g.Mismatches == 0)
 	if !primaryHasAll || !l.connected() {
 		p.Next = l.toServe(promote)
-		p.Remedy = l.keepRemedy() + "Otherwise give the standby a new initial snapshot: " + newSnapshotRemedy
+		p.Remedy = l.keepRemedy() + "Otherwise give the standby a new copy of the data: " + newSnapshotRemedy
 	}
 	return p
 }
@@ -265,7 +265,7 @@ func (l *Link) describeLag(entries uint64) string {
 		text = "The primary answers, but has not confirmed that the standby is current. It may have lost its quorum."
 	}
 	if i := slices.IndexFunc(l.Followers, func(g api.LinkGroup) bool { return g.Error != nil }); i >= 0 {
-		text += sentence(fmt.Sprintf(" Raft group %d: %s", l.Followers[i].Group, *l.Followers[i].Error))
+		text += sentence(fmt.Sprintf(" Group %d: %s", l.Followers[i].Group, *l.Followers[i].Error))
 	}
 	return text
 }

@@ -46,7 +46,7 @@ func vhostsWithoutData(f *Facts) (found []api.Problem) {
 		}
 		p := api.Problem{
 			ID: api.ProblemVhostDataMissing, Severity: api.Critical, About: "vhost " + v.Name,
-			What: fmt.Sprintf("The data of vhost '%s' is missing from Raft %s", v.Name, counted("group", v.Missing)),
+			What: fmt.Sprintf("The data of vhost '%s' is missing from %s", v.Name, counted("group", v.Missing)),
 			Why:  "The vhost was moved, and no complete copy has survived a promotion, a restore or a recovery. Its clients are refused.",
 			Remedy: "Restore the vhost from a backup under another name: see \"Restore one vhost\" in docs/backup.md. " +
 				"To free its name for a restored or an empty vhost: understudy vhosts delete " + safetext.ShellOperand(v.Name),

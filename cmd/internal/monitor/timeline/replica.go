@@ -52,7 +52,7 @@ func (s *Service) runLocal(ctx context.Context, j *job, percent *atomic.Int64) (
 	if s.o.Groups.IsStandby() {
 		behind = errors.New("this cluster is a standby, and its primary may be ahead")
 	} else if s.o.Groups.Fenced() {
-		behind = errors.New("this cluster is fenced, and another may have taken over")
+		behind = errors.New("this cluster is a former primary, and another may have taken over")
 	}
 	pace := &pacer{ctx: ctx, rests: true, percent: percent, resumed: time.Now()}
 	if runtime.GOMAXPROCS(0) > 1 {

@@ -14,7 +14,7 @@ import (
 // backup.RunOptions.SendsProgress.
 func (s *Service) Download(ctx context.Context, by string, e api.BackupEncryption, progress bool, w io.Writer) error {
 	if s.o.Groups.ReadOnly() != nil {
-		return api.Unavailable{Err: errors.New("this cluster is a standby or is fenced: take the backup from the primary")}
+		return api.Unavailable{Err: errors.New("this cluster is a standby or a former primary: take the backup from the primary")}
 	}
 	recipients, err := s.recipients(e)
 	if err != nil {

@@ -111,9 +111,9 @@ func (b *Backup) refuseReplaced(usable []*Backup, at time.Time) error {
 	own := b.manifest.Seed.Generation
 	for _, x := range slices.Backward(usable) {
 		if later := x.manifest.Seed.Generation; later.Over(own) && (at.IsZero() || !at.Before(x.From)) {
-			return fmt.Errorf("the backups have two histories. %s (generation %d, until %s) is of a cluster that was promoted or restored later "+
-				"than that of %s (generation %d, until %s). If that cluster has served the clients, add --backup %[1]s, and otherwise --backup %[4]s",
-				x.ID, later.Number, moment(x.Until), b.ID, own.Number, moment(b.Until))
+			return fmt.Errorf("the backups have two histories. %s (until %s) is of a cluster that was promoted or restored later "+
+				"than that of %s (until %s). If that cluster has served the clients, add --backup %[1]s, and otherwise --backup %[3]s",
+				x.ID, moment(x.Until), b.ID, moment(b.Until))
 		}
 	}
 	return nil

@@ -115,7 +115,8 @@ func (n *Node) unfit(s *Site, now Time) string {
 	case !n.Peer.Complete:
 		return "too many nodes of the standby are down or not voters yet"
 	case s.Bypasses(n.Peer.Cluster):
-		return "the successor, cluster " + s.Successor + ", has not learnt of automatic failover, and could be promoted too"
+		return "the standby that is next in line, cluster " + s.Successor +
+			", has not learnt of automatic failover, and could be promoted too"
 	case n.Peer.Settings.Revision != set.Revision || s.Lag > set.fresh():
 		return "the standby is catching up"
 	}

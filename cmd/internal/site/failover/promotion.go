@@ -40,7 +40,7 @@ func (p Promotion) NeedsForce() string {
 	case p.Unaware != "":
 		return "automatic failover may be on: " + p.Unaware
 	case p.Rivals != "":
-		return "this standby is not the primary's successor, so first make sure that no other one is promoted: " + p.Rivals
+		return "this standby is not next in line, so first make sure that no other one is promoted: " + p.Rivals
 	case p.Primary == PrimaryAnswers:
 		return "the primary answers; `understudy standby switchover` changes the roles without loss"
 	case p.Primary == PrimaryRejected:

@@ -13,13 +13,13 @@ func Unprotected(s *Site, n *Node, now Time) string {
 	case s.Standby && !n.reaches(s, now):
 		return "this standby cannot use the witness"
 	case s.Standby && !s.sound(now):
-		return "a Raft group of this standby has no quorum"
+		return "this standby has no quorum for some of its data"
 	case s.Standby && within(n.PeerAt, set.Timeout(), now) && !n.Peer.Witness:
 		return "the primary cannot use the witness"
 	case s.Standby:
 		return ""
 	case s.Stopped, r.Generation > s.Generation:
-		return "this site is fenced"
+		return "this site is no longer the primary"
 	case s.Held():
 		return "another site may be active"
 	case s.State.Claims:
@@ -49,7 +49,7 @@ func (n *Node) threatened(s *Site, now Time) string {
 	case !within(n.PeerAt, 2*set.Timeout(), now): // longer than an election
 		return "the standby has no leader"
 	case !n.Peer.Sound:
-		return "a Raft group of the standby has no quorum"
+		return "the standby has no quorum for some of its data"
 	case n.Peer.Damaged:
 		return "the standby has damaged or missing data"
 	case !n.Peer.Witness:

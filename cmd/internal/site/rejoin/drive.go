@@ -112,7 +112,8 @@ func (s *Service) Refusal() error {
 	case !s.promoted():
 		return api.Conflict{Err: errors.New("this cluster is not a promoted primary: send the command to the cluster that has taken over")}
 	case s.groups.Link(groups.System).Source == "":
-		return api.Conflict{Err: errors.New("this revived cluster does not know which cluster had replaced it. " + s.pairAnew())}
+		return api.Conflict{Err: errors.New("this cluster was forced to serve again, and does not know which cluster had replaced it. " +
+			s.pairAnew())}
 	case len(s.otherSite()) == 0:
 		const unknown = "the former primary's addresses are not known: set --link-source on this cluster's nodes. "
 		return api.Conflict{Err: errors.New(unknown + s.pairAnew())}
@@ -336,11 +337,11 @@ func (p *progress) summary(complete bool, blocked, silent, step string) (state, 
 	case blocked != "":
 		return api.RejoinBlocked, blocked
 	case p.Plan == nil && silent != "":
-		return api.RejoinWaiting, "the former primary is not fenced yet, and " + silent + " is unreachable or refuses this cluster"
+		return api.RejoinWaiting, "the former primary may still serve clients, and " + silent + " is unreachable or refuses this cluster"
 	case p.Plan == nil:
-		return api.RejoinWaiting, "no fenced node of the former primary answers yet"
+		return api.RejoinWaiting, "no node of the former primary reports yet that it has stopped serving"
 	case !p.Started:
-		return api.RejoinRunning, fmt.Sprintf("node %d is %.100s", p.Plan.First, cmp.Or(step, "rewinding or loading an initial snapshot"))
+		return api.RejoinRunning, fmt.Sprintf("node %d is %.100s", p.Plan.First, cmp.Or(step, "rewinding or loading a new copy of the data"))
 	}
 	return api.RejoinRunning, "the other nodes are joining; start any that are stopped"
 }

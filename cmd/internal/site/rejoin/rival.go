@@ -20,14 +20,14 @@ func (s *Service) settleRivalry(ctx context.Context, o *offer) error {
 	case s.superseded() && s.groups.Fenced():
 		return nil
 	case asked && s.groups.IsStandby():
-		return errors.New("is a standby that cannot replicate from a revived cluster. " + s.pairAnew())
+		return errors.New("is a standby that cannot replicate from a cluster that was forced to serve again. " + s.pairAnew())
 	case asked && o.Pair != "" && strings.HasPrefix(s.o.Pair(), o.Pair+"/"): // the sender has not read the witness yet
-		return errors.New("has claimed the active role since this cluster was revived. See `understudy problems`")
+		return errors.New("has claimed the active role since this cluster was forced to serve again. See `understudy problems`")
 	case asked && o.Generation.Over(own.Generation):
 		return s.yield(ctx, o)
 	case own.Revived() && (o.Primary == own.Source || asked):
-		return errors.New("was revived, and has given up this cluster as lost. " +
-			"To keep the revived cluster, run at the other site: understudy standby rejoin")
+		return errors.New("was forced to serve again, and has given up this cluster as lost. " +
+			"To keep the former primary's data, run at the other site: understudy standby rejoin")
 	}
 	return nil
 }
@@ -40,7 +40,7 @@ func (s *Service) yield(ctx context.Context, o *offer) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout/2) // the caller is waiting
 	defer cancel()
 	if err := s.o.Yield(ctx, o.Generation); err != nil {
-		return fmt.Errorf("cannot be fenced: %w. Start the nodes that are down", err)
+		return fmt.Errorf("cannot be made to refuse clients: %w. Start the nodes that are down", err)
 	}
 	return nil
 }

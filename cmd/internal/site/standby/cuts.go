@@ -44,7 +44,8 @@ func (s *Site) Cuts(former string) ([]wire.Cut, error) {
 		case (g == groups.System && l.Role == core.RolePrimary) || (l.Role == core.RolePromoted && l.Source != former):
 			return nil, fmt.Errorf("%w: this cluster was not promoted in place of cluster %s", source.ErrConflict, former)
 		case l.Revived():
-			return nil, fmt.Errorf("%w: this cluster was revived, and has not replicated from cluster %s", source.ErrConflict, former)
+			return nil, fmt.Errorf("%w: this cluster was forced to serve again, and has not replicated from cluster %s",
+				source.ErrConflict, former)
 		case addedLater(s.groups, g):
 			return nil, fmt.Errorf("%w: group %d was added after the promotion", source.ErrConflict, g)
 		case l.Role != core.RolePromoted:

@@ -57,7 +57,8 @@ func standing(set *groups.Set, group uint64) link.Standing {
 		st.Stamp = l.Stamp
 	}
 	if l.Diverged != 0 {
-		st.Diverged = fmt.Sprintf("the states of the primary and this standby differ after entry %d: one of them is damaged; the standby needs a new initial snapshot", l.Diverged)
+		st.Diverged = fmt.Sprintf("the states of the primary and this standby differ after entry %d: one of them is damaged; "+
+			"the standby needs a new copy of the data", l.Diverged)
 	}
 	if l.SourceFence.Fenced {
 		st.Fence = l.SourceFence.Switch

@@ -44,7 +44,7 @@ func (s *Site) Enter(ctx context.Context, group uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, guardTimeout)
 	defer cancel()
 	if s.groups.Await(ctx, group, guarded) != nil {
-		return fmt.Errorf("automatic failover does not cover Raft group %d yet: try again, or check understudy standby status", group)
+		return fmt.Errorf("automatic failover does not cover group %d yet: try again, or check understudy standby status", group)
 	}
 	return nil
 }

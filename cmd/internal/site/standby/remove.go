@@ -66,7 +66,7 @@ func (s *Site) RemoveStandby(ctx context.Context, force bool) (reader string, er
 	return EveryStandby, nil
 }
 
-// lostPrimary returns the former primary, if it is one of three or more sites and is not known to be fenced, or else "".
+// lostPrimary returns the former primary, if it is one of three or more sites and is not known to refuse clients, or else "".
 func (s *Site) lostPrimary() string {
 	sites := s.roster.Read()
 	if !sites.HasThirdSite() || s.conductor == nil || s.sourceIsFenced() {
@@ -77,7 +77,7 @@ func (s *Site) lostPrimary() string {
 
 // mayRemove returns why the other site may serve clients after its removal, or nil.
 func (s *Site) mayRemove() error {
-	const risk = "Nothing can then fence that site, so both sites confirm messages if it ever serves"
+	const risk = "Nothing can then stop that site from serving, so both sites confirm messages if it ever serves"
 	suspected, _ := s.splitBrain()
 	promoted := s.conductor != nil && s.groups.Link(groups.System).Role == core.RolePromoted && !s.groups.Link(groups.System).Revived()
 	switch {
@@ -85,7 +85,7 @@ func (s *Site) mayRemove() error {
 		return api.Conflict{Err: errors.New("the standby is connected, and could be promoted after its removal. " +
 			"Stop the standby first, or add --force. " + risk)}
 	case suspected, promoted && !s.sourceIsFenced() && !s.failover.Automatic() && !s.failover.Dismissed():
-		return api.Conflict{Err: errors.New("the other site is not known to be fenced. " +
+		return api.Conflict{Err: errors.New("the other site is not known to refuse clients. " +
 			"If the other site is permanently lost, run: understudy standby unpair --force. " + risk)}
 	}
 	return s.MayForget(EveryStandby)

@@ -48,7 +48,7 @@ func (s *Site) MayReplace(site config.Site) error {
 	case len(sites.Sites) > 0 && (sites.Primary != s.o.Node.ClusterID() || sites.Generation != own.Generation):
 		return errors.New("it has yet to update its list of sites")
 	case former.Cluster != "" && !s.sourceIsAt(&sites, site) && !excused:
-		return fmt.Errorf("its former primary is another site, and is not known to be fenced. Let the two reach each other. "+
+		return fmt.Errorf("its former primary is another site, and is not known to refuse clients. Let the two reach each other. "+
 			"If that site is permanently lost, run at the primary: understudy standby forget %s",
 			safetext.ShellWord(FormerName(former.Cluster)))
 	}

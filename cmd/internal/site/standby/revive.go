@@ -36,7 +36,8 @@ func NeedsRevival(set *groups.Set) bool {
 // revive makes this fenced cluster serve again, and returns once it does.
 func (s *Site) revive(ctx context.Context) (api.Promotion, error) {
 	if err := s.commitRevival(ctx); err != nil {
-		return api.Promotion{}, api.Unavailable{Err: fmt.Errorf("the revival is not complete: %w. Start the nodes that are down, and repeat the command. "+
+		return api.Promotion{}, api.Unavailable{Err: fmt.Errorf("this former primary does not serve again yet: %w. "+
+			"Start the nodes that are down, and repeat the command. "+
 			"If the nodes are permanently lost, stop this one and run: understudy recover --data DIR --force-new-cluster", err)}
 	}
 	s.log.Warn("this fenced cluster was revived", "gives_up", s.groups.Link(groups.System).Source)
@@ -61,7 +62,7 @@ func (s *Site) awaitRevived(ctx context.Context) (api.Promotion, error) {
 	serves := standbyCluster{s}.Serves
 	for err := serves(); err != nil; err = serves() {
 		if !task.Sleep(ctx, parkInterval) {
-			return api.Promotion{}, api.Unavailable{Err: fmt.Errorf("the cluster is revived, but this node does not serve yet: %w", err)}
+			return api.Promotion{}, api.Unavailable{Err: fmt.Errorf("the cluster is the primary, but this node does not serve yet: %w", err)}
 		}
 	}
 	return s.revivalReport(), s.heldBack()

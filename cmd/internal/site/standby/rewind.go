@@ -123,7 +123,7 @@ func CheckSources(ctx context.Context, o RewindOptions) error {
 		if err == nil && !answer.Fenced {
 			return nil
 		}
-		refusal = fmt.Errorf("%w: %s is a standby or is fenced, so this node may have the newest data. "+
+		refusal = fmt.Errorf("%w: %s is a standby or a former primary, so this node may have the newest data. "+
 			"Rejoin a node of the former primary instead", ErrNoPrimary, address)
 	}
 	return refusal

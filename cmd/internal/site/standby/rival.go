@@ -32,7 +32,7 @@ func (s *Site) rivalry() string {
 	case own.Revived():
 		return "cluster " + own.Source + ", which was given up as lost, has returned, and may have messages that this cluster lacks"
 	}
-	return "the other site has given up this cluster as lost, and was revived without the messages that were confirmed here"
+	return "the other site has given up this cluster as lost, and was forced to serve again without the messages that were confirmed here"
 }
 
 func (s *Site) heardRival() bool {

@@ -179,17 +179,17 @@ func (o *SeedOptions) record() (*Seed, error) {
 }
 
 func (o *SeedOptions) download(ctx context.Context, r *Seed, source link.SeedOptions) (err error) {
-	o.Progress("downloading the initial snapshot from the primary", 0)
+	o.Progress("downloading a copy of the data from the primary", 0)
 	o.Downloading()
 	source.FS = splitfile.FS{FS: o.Dir.FS()}
 	source.Dir = o.Dir.Path(SeedDir)
 	source.Measured = func(bytes int64) {
-		activity.Note(ctx, "waiting for an initial snapshot")
-		r.report.advance("the primary is measuring the initial snapshot", bytes, 0)
+		activity.Note(ctx, "waiting for a copy of the data")
+		r.report.advance("the primary is measuring", bytes, 0)
 	}
 	source.Progress = func(done, total int64) {
-		activity.Note(ctx, "downloading an initial snapshot")
-		r.report.advance("downloading the initial snapshot", done, total)
+		activity.Note(ctx, "downloading a copy of the data")
+		r.report.advance("downloading", done, total)
 	}
 	r.Seed, err = link.FetchSeed(ctx, source, r.Seed, func(s link.Fetched) error {
 		if err := o.awaitRoom(ctx, roomToLoad(s.Seed)); err != nil {
@@ -218,7 +218,7 @@ func (o *SeedOptions) awaitRoom(ctx context.Context, bytes int64) error {
 	if has, _ := o.Dir.Has(datadir.FormerDir); has {
 		remedy += ", or move the former primary's data in " + o.Dir.Path(datadir.FormerDir) + " to another volume"
 	}
-	err := fmt.Errorf("the initial snapshot needs %s of disk space, and %s are free: %s",
+	err := fmt.Errorf("the copy of the data needs %s of disk space, and %s are free: %s",
 		units.FormatSize(bytes), units.FormatSize(o.Free()), remedy)
 	o.Logger.Error("waiting for disk space", "error", err)
 	o.Progress(err.Error(), 0)
@@ -239,9 +239,9 @@ type seedReport struct {
 
 func (s *seedReport) advance(step string, done, total int64) {
 	text := s.progress.Describe(time.Now(), done, total)
-	s.o.Progress(step+": "+text, float64(min(done, total))/float64(max(total, 1)))
+	s.o.Progress(step+" a copy of the data: "+text, float64(min(done, total))/float64(max(total, 1)))
 	if time.Since(s.logged) > 2*time.Second || done == total {
 		s.logged = time.Now()
-		s.o.Logger.Info(step, "bytes", done, "of", total, "progress", text)
+		s.o.Logger.Info(step+" the initial snapshot", "bytes", done, "of", total, "progress", text)
 	}
 }

@@ -94,9 +94,9 @@ type loadProgress struct {
 
 func (p *loadProgress) Write(b []byte) (int, error) {
 	p.done += int64(len(b))
-	activity.Note(p.ctx, "loading its initial snapshot")
+	activity.Note(p.ctx, "loading its copy of the data")
 	if p.report != nil {
-		p.report.advance("loading the initial snapshot", p.done, p.total)
+		p.report.advance("loading", p.done, p.total)
 	}
 	return len(b), nil
 }

@@ -141,7 +141,7 @@ func (s *Site) splitBrain() (bool, string) {
 	}
 	if s.conductor != nil && first.Role == core.RolePromoted && !first.Revived() && s.groups.Leads(groups.System) && !s.sourceIsFenced() &&
 		!s.failover.Dismissed() && !s.failover.Automatic() { // after an automatic failover, the former primary cannot confirm publishes
-		return true, "the former primary has not confirmed that it is fenced"
+		return true, "the former primary has not confirmed that it refuses clients"
 	}
 	other := s.switchover.otherPrimary.Load()
 	if other != nil && time.Since(other.at) < rivalMemory && !s.HasConnectedStandbyAt(other.site) {

@@ -140,7 +140,7 @@ func (h *switchover) drained(ctx context.Context, d wire.Drain) bool {
 func (h *switchover) fencedFor(id string, ids []uint64) error {
 	for _, g := range ids {
 		if fence := h.s.groups.Link(g).Fence; fence.Switch != id {
-			return fmt.Errorf("%w: it is fenced for another switchover", source.ErrConflict)
+			return fmt.Errorf("%w: it has stopped serving for another switchover", source.ErrConflict)
 		}
 	}
 	return nil

@@ -138,8 +138,8 @@ func (s *Site) fencedRefusal() error {
 	if !NeedsRevival(s.groups) {
 		return nil
 	}
-	return api.Conflict{Err: errors.New("this cluster is fenced. To make it a standby, run on the primary: understudy standby rejoin. " +
-		health.RevivalRemedy(s.successor().cluster))}
+	return api.Conflict{Err: errors.New("this cluster is a former primary that serves no clients. " +
+		"To make it a standby, run on the primary: understudy standby rejoin. " + health.RevivalRemedy(s.successor().cluster))}
 }
 
 // surveyPromotion returns the state of this standby's primary and of its copy.

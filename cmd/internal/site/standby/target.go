@@ -62,6 +62,6 @@ func (s *Site) checkOthers(target string) error {
 	if informed {
 		return nil
 	}
-	return fmt.Errorf("the successor %[1]s must learn of the switchover, or it could be promoted too. Start that standby. "+
+	return fmt.Errorf("%[1]s is next in line and must learn of the switchover, or it could be promoted too. Start that standby. "+
 		"If it is permanently gone, run at the primary: understudy standby forget %[1]s", safetext.ShellWord(reader))
 }

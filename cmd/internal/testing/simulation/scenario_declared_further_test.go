@@ -126,7 +126,7 @@ func TestAnEmptySiteEndsNoFencingOfAFurtherSite(t *testing.T) {
 		standby.Start()
 		time.Sleep(noticeTime)
 		primary.awaitSubmit(http.MethodPost, "/api/link/promote?force=true", "")
-		w.Await("the empty site waits", func() error { return standby.shows("/health/ready", false, "is not known to be fenced") })
+		w.Await("the empty site waits", func() error { return standby.shows("/health/ready", false, "is not known to refuse clients") })
 		w.Must("the risk is reported", primary.shows("/api/link", true, `"split_brain_suspected":true`))
 		heal()
 		w.AwaitStandbys(primary.Site, standby.Site)

@@ -48,7 +48,7 @@ func TestAStandbyAndABackupFollowWhileEveryGroupMoves(t *testing.T) {
 			w.Errorf("the promotion is %+v", report)
 		}
 		for _, n := range p.standby.Nodes {
-			if n.timesLogged("initial snapshot")+n.timesLogged("state=halted") > 0 {
+			if n.timesLogged("initial snapshot")+n.timesLogged("copy of the data")+n.timesLogged("state=halted") > 0 {
 				w.Errorf("%s has needed a snapshot", n.Name)
 			}
 		}

@@ -119,7 +119,7 @@ func TestAnOperatorCanGiveUpTheEntriesThatOnlyTheStandbyHas(t *testing.T) {
 		n.awaitText("/api/problems", "failover claim --force")
 		n.mustRefuse(http.MethodPost, failoverPath+"claim", "{}", "The standby has more")
 		n.mustSubmit(http.MethodPost, failoverPath+"claim", forced)
-		p.standby.contact().awaitText("/api/problems", "Give the standby a new initial snapshot")
+		p.standby.contact().awaitText("/api/problems", "Give the standby a new copy of the data")
 		n.awaitServing()
 	})
 }

@@ -65,7 +65,7 @@ func TestOnlyTheSuccessorIsPromotedWithoutForce(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		a.killNodes()
-		other.contact().mustRefuse(http.MethodPost, plainPromotion, "", "not the primary's successor")
+		other.contact().mustRefuse(http.MethodPost, plainPromotion, "", "not next in line")
 		successor.contact().mustSubmit(http.MethodPost, plainPromotion, "")
 	})
 }

@@ -76,7 +76,7 @@ func TestAClaimNeedsForce(t *testing.T) {
 		"no-witness loss=b force":       "given-up=b",
 		"down force cancelled":          "error: the system group has no quorum...",
 		"standby: down force cancelled": "error: this cluster is a standby...",
-		"fenced: down force cancelled":  "error: this cluster is fenced...",
+		"fenced: down force cancelled":  "error: this cluster is a former primary...",
 	}, func(r *rig) string { return r.outcome(r.Claim(r.ctx, r.force)) })
 }
 

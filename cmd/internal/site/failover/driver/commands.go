@@ -175,7 +175,7 @@ func (d *Driver) mayEnable(ctx context.Context) error {
 	defer cancel()
 	if !d.await(ctx, func(s *failover.Site, n *failover.Node) bool { return d.now()-n.PeerAt < s.State.Settings.Timeout() }) {
 		return conflict("no standby takes part in failover: its nodes must be running with --witness, " +
-			"and must be allowed to fence this site. understudy problems shows the cause, and how to replace a lost standby")
+			"and must be allowed to stop this site from serving. understudy problems shows the cause, and how to replace a lost standby")
 	}
 	return d.checkRequired()
 }

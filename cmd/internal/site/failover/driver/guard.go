@@ -29,7 +29,7 @@ func (d *Driver) roleRefusal(s *failover.Site) error {
 	case s.Standby:
 		return conflict("this cluster is a standby: run the command against a node of the primary%s", d.Advice())
 	case s.Stopped:
-		return conflict("this cluster is fenced: run the command against a node of the primary%s", d.Advice())
+		return conflict("this cluster is a former primary: run the command against a node of the primary%s", d.Advice())
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ func TestOnlyAPrimaryThatMayServeMayActAsOne(t *testing.T) {
 		"restored automatic no-witness":          "",
 		"guarded: protected":                     "",
 		"guarded: protected lease=2s":            "...reaches neither...failover disable --force --other-site b",
-		"fenced:":                                "this cluster is fenced...standby promote --force --other-site b",
+		"fenced:":                                "this cluster is a former primary...standby promote --force --other-site b",
 		"standby: no-witness":                    "this cluster is a standby...standby promote",
 		"standby: glanced":                       "this cluster is a standby...standby promote",
 		"standby: down glanced":                  "this cluster is a standby...standby promote --force --other-site primary",

@@ -91,6 +91,7 @@ func (d *Driver) awaitAnnouncement(ctx context.Context) error {
 		return nil
 	}
 	s, _ := d.snapshot()
-	return api.Unavailable{Err: fmt.Errorf("automatic failover is on, but no other standby takes over until the successor has learnt of it. "+
-		"Bring back that standby, or stop it permanently and run: understudy standby forget %s", safetext.ShellWord(d.o.Reader(s.Successor)))}
+	return api.Unavailable{Err: fmt.Errorf("automatic failover is on, but no other standby takes over until the one that is next in line "+
+		"has learnt of it. Bring back that standby, or stop it permanently and run: understudy standby forget %s",
+		safetext.ShellWord(d.o.Reader(s.Successor)))}
 }
