@@ -15,7 +15,7 @@ func (d *deletions) Deleted(r Row) { d.rows = append(d.rows, r) }
 func TestAWithdrawalVisitsOnlyTheRowsOfItsName(t *testing.T) {
 	all := []*parameter{{"", "audit", ""}, {"a", "", ""}, {"a", "keep", ""}, {"a", "z", ""}, {"a\x00", "", ""}, {"ab", "x", ""}}
 	journal, visited := &deletions{}, 0
-	left := withdrawOf(&Editor{Journal: journal}, slices.Clone(all), "a", func(p *parameter) bool {
+	left := withdrawOf(&Editor{Tables: new(Tables), Journal: journal}, slices.Clone(all), "a", func(p *parameter) bool {
 		visited++
 		return p.Name != "keep"
 	})
