@@ -171,5 +171,9 @@ func relayedAlert(f *Facts) []api.Problem {
 	p.What = fmt.Sprintf("The %s reports: %s", other, t.What)
 	p.Why = fmt.Sprintf("Its node %s has the problem %s. Run understudy problems there for details.", t.Node, t.ID)
 	p.Remedy = fmt.Sprintf("On the %s: %s", other, t.Remedy)
+	if t.ID == api.ProblemStandbySlow { // its own remedy leads back to this site
+		p.Why = "Confirms have waited long for this site."
+		p.Remedy = "If this site has no other problem, check its hosts' load, and the link for lost packets and bandwidth limits."
+	}
 	return []api.Problem{p}
 }
