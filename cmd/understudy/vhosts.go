@@ -139,7 +139,7 @@ func moveVhost() *cobra.Command {
 Messages are copied while clients work. The clients are then disconnected for a few seconds, and must
 reconnect. The move continues if this command is interrupted, and repeating the command waits for it.
 A move into fragments cannot be undone.`
-	cmd.Flags().Uint64Var(&m.ToGroup, "to-group", 0, "Group that gets the vhost")
+	cmd.Flags().Uint64Var(&m.ToGroup, "to-group", 0, "group that gets the vhost")
 	cmd.Flags().IntVar(&m.Fragments, "fragments", 0, "spread the vhost over this many groups, at most 64")
 	cmd.Flags().BoolVar(&cancel, "cancel", false, "cancel the vhost's move in progress")
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "return once the request is recorded")
