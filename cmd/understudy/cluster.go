@@ -69,7 +69,8 @@ func printStatus(c *client, cluster *api.Cluster, protection *api.Protection, s 
 	fmt.Fprintf(c.out, "node %d, understudy %s, %s\n", cluster.Node, cluster.Version, ready)
 	if s.Role != "" {
 		serves := map[bool]string{true: "serves clients", false: "serves no clients"}[s.Active]
-		fmt.Fprintf(c.out, "role: %s; this node %s; %d of %d voters reachable\n", plain(s.Role), serves, s.Quorum.Reachable, s.Quorum.Voters)
+		fmt.Fprintf(c.out, "role: %s; this node %s; %d of %d voters reachable\n",
+			plain(s.Role), serves, s.Quorum.Reachable, s.Quorum.Voters)
 	}
 	printReplication(c, s)
 	if len(s.Replication) > 0 || protection.LastPromotion != "" {

@@ -58,7 +58,7 @@ func (c *client) confirmRevival(in io.Reader, named string, p *api.LinkPlan) err
 	}
 	if !c.namesCluster(named, p.GivesUp) {
 		return fmt.Errorf("nothing was changed. To continue: understudy standby promote --force --other-site %s",
-			c.named(safetext.ShellWord(p.GivesUp)))
+			safetext.ShellWord(c.site(p.GivesUp)))
 	}
 	return nil
 }

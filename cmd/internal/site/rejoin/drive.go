@@ -341,7 +341,8 @@ func (p *progress) summary(complete bool, blocked, silent, step string) (state, 
 	case p.Plan == nil:
 		return api.RejoinWaiting, "no node of the former primary reports yet that it has stopped serving"
 	case !p.Started:
-		return api.RejoinRunning, fmt.Sprintf("node %d is %.100s", p.Plan.First, cmp.Or(step, "rewinding or loading a new copy of the data"))
+		return api.RejoinRunning,
+			fmt.Sprintf("node %d is %.100s", p.Plan.First, cmp.Or(step, "rewinding or loading a new copy of the data"))
 	}
 	return api.RejoinRunning, "the other nodes are joining; start any that are stopped"
 }

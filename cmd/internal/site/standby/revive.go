@@ -62,7 +62,8 @@ func (s *Site) awaitRevived(ctx context.Context) (api.Promotion, error) {
 	serves := standbyCluster{s}.Serves
 	for err := serves(); err != nil; err = serves() {
 		if !task.Sleep(ctx, parkInterval) {
-			return api.Promotion{}, api.Unavailable{Err: fmt.Errorf("the cluster is the primary, but this node does not serve yet: %w", err)}
+			err = fmt.Errorf("the cluster is the primary, but this node does not serve yet: %w", err)
+			return api.Promotion{}, api.Unavailable{Err: err}
 		}
 	}
 	return s.revivalReport(), s.heldBack()

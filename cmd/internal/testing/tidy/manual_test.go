@@ -18,7 +18,7 @@ func TestASearchOfTheManualFindsTheAnswer(t *testing.T) {
 		{"failback", "standby", "understudy standby rejoin"},
 		{"RPO", "standby", "recovery point objective"},
 		{"RTO", "standby", "recovery time objective"},
-		{"split brain", "standby", "fences the former primary"},
+		{"split brain", "standby", "makes the former one refuse clients"},
 		{"disaster recovery", "standby", "second site"},
 		{"network partition", "concepts", "the side with the quorum"},
 		{"quorum", "concepts", "a majority of its voters"},
