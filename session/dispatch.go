@@ -15,7 +15,12 @@ func (b *Broker) Dispatch(id uint64, fx *core.Effects) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.dispatch(fx.List)
+	g.pass(fx.List)
+}
+
+// pass gives events to the endpoints, or holds them. g.mu is held.
+func (g *group) pass(list []Event) {
+	g.dispatch(list)
 	g.requestSync()
 	if len(g.touched) >= crowdMin && g.writers != nil {
 		g.deliverToCrowd()
@@ -64,8 +69,8 @@ func (g *group) dispatch(list []Event) {
 			}
 			continue
 		}
-		if e.Kind == core.EffectReply && !e.Unsynced && len(s.unsynced) == 0 { // a held reply passes here again
-			s.noteReply(e)
+		if e.Kind == core.EffectReply && !e.Unsynced && len(s.unsynced) == 0 && g.holdsRemoval(s, e) { // a held reply passes here again
+			continue
 		}
 		if s.disconnected && e.Kind != core.EffectDetached {
 			continue

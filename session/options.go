@@ -108,9 +108,11 @@ type Options struct {
 	// repeats within a session. principal is the user's auth.Principal. May be nil. Safe from any goroutine.
 	DeniedTo func(user, principal, vhost, text string)
 	// Removed is called when a client deletes or purges a queue that has messages. It must not block. May be nil.
-	// Ready returns the number of a queue's ready messages, for a command that gets no reply. It is needed with Removed.
-	Removed func(Removal)
-	Ready   func(ctx context.Context, group uint64, vhost, queue string) (int, error)
+	// Ready returns the number of a queue's ready messages, for a command that gets no reply.
+	// AwaitRecords returns once a failover of the vhost would keep the removals so far. Both are needed with Removed.
+	Removed      func(Removal)
+	Ready        func(ctx context.Context, group uint64, vhost, queue string) (int, error)
+	AwaitRecords func(ctx context.Context, group uint64, vhost string) error
 	// OwnedElsewhere counts a user's connections and channels on other nodes, without those of other
 	// users of the same name; nil means none. owner is auth.Identity.Owner, which is "" for a local
 	// user. Safe from any goroutine.

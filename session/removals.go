@@ -5,11 +5,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // countTimeout bounds the wait for the number of a queue's messages, which another node may have to supply.
 const countTimeout = time.Second
+
+// recordTimeout bounds the wait of a reply for its record. It outlasts the loss of a standby.
+const recordTimeout = time.Minute
 
 // Removal is a client's deletion or purge of a queue that has messages.
 type Removal struct {
@@ -33,10 +37,37 @@ func (s *Session) reportRemoval(command entry.Kind, queue string, messages int, 
 	})
 }
 
-// noteReply reports the removal that a reply confirms.
-func (s *Session) noteReply(e *Event) {
-	if e.Messages > 0 && s.isRecorded(e.Command, e.Name) {
-		s.reportRemoval(e.Command, e.Name, int(e.Messages), false)
+// holdsRemoval reports the removal that a reply confirms, and holds the reply until a failover would keep the record.
+// Otherwise the loss of the site could leave a removal that its client saw succeed out of the audit log. g.mu is held.
+func (g *group) holdsRemoval(s *Session, e *Event) bool {
+	if e.Messages == 0 || !s.isRecorded(e.Command, e.Name) {
+		return false
+	}
+	if s.recorded { // the held reply passes here again
+		s.recorded = false
+		return false
+	}
+	s.reportRemoval(e.Command, e.Name, int(e.Messages), false)
+	s.unsynced = append(s.unsynced, *e) // the session's later events wait behind it
+	go g.releaseRemoval(s)
+	return true
+}
+
+func (g *group) releaseRemoval(s *Session) {
+	ctx, cancel := context.WithTimeout(context.Background(), recordTimeout)
+	defer cancel()
+	err := g.o.AwaitRecords(ctx, g.id, s.vhost)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	switch {
+	case g.sessions[s.id] != s:
+	case err != nil:
+		s.disconnect(core.CodeConnectionForced, "the messages were removed, but the audit log's record is not replicated yet")
+	default:
+		events := s.unsynced
+		s.unsynced = nil
+		s.recorded = true
+		g.pass(events)
 	}
 }
 

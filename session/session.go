@@ -123,7 +123,8 @@ type Session struct {
 	ahead readAhead
 
 	pending  []Event // events gathered by the current Dispatch
-	unsynced []Event // events that wait for a sync point
+	unsynced []Event // events that wait for a sync point, or first for a removal's record
+	recorded bool    // the first of them has its record
 
 	writer crowd.Waiter // in group.writers
 

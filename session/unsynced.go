@@ -12,7 +12,6 @@ func (g *group) holdUnsynced(s *Session, e *Event) {
 		g.needsSync = true
 	}
 	s.unsynced = append(s.unsynced, *e)
-	s.unsynced[len(s.unsynced)-1].Unsynced = false
 }
 
 // requestSync submits a sync point if a session has begun to wait for one. g.mu is held.
@@ -32,6 +31,9 @@ func (g *group) releaseUnsynced() {
 	for _, s := range waiting {
 		events := s.unsynced
 		s.unsynced = nil
+		for i := range events {
+			events[i].Unsynced = false
+		}
 		if g.sessions[s.id] == s {
 			g.dispatch(events)
 		}

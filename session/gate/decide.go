@@ -201,6 +201,19 @@ func (x *Gate) present(name string, now time.Time) bool {
 	return x.heardAfter(name, now.Add(-silentAfter))
 }
 
+// StandbyReports reports whether a synchronous standby has reported its position recently.
+func (x *Gate) StandbyReports() bool {
+	for _, g := range *x.groups.Load() {
+		g.mu.Lock()
+		name := g.link.ConfirmsFor
+		g.mu.Unlock()
+		if x.present(name, x.o.Now()) {
+			return true
+		}
+	}
+	return false
+}
+
 func (x *Gate) heardAfter(name string, since time.Time) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // Failover is automatic failover between two sites. Errors: api.Conflict, api.Unavailable.
@@ -26,6 +27,8 @@ type Failover interface {
 	Contest() *api.Contest
 	// AwaitStandby returns once a failover would keep everything that this node has applied.
 	AwaitStandby(ctx context.Context) error
+	// StandbyReports reports whether the standby for which AwaitStandby waits is in contact with this node.
+	StandbyReports() bool
 }
 
 func (h *Handler) failoverRoutes() router {
@@ -73,8 +76,8 @@ func (h *Handler) failoverForbidsStop() string {
 // standbyTimeout is how long the answer to a change waits for the standby.
 const standbyTimeout = 10 * time.Second
 
-// recordTimeout is how long the routes of withoutStandby wait for the replication of their records.
-const recordTimeout = time.Second
+// absenceInterval is how often the routes of withoutStandby check whether the standby is away.
+const absenceInterval = time.Second
 
 // withoutStandby are the prefixes of the routes that succeed although a synchronous standby is away.
 // If the repairs waited for the standby, nobody could end its outage.
@@ -125,12 +128,15 @@ func (h *Handler) replicated(next http.Handler) http.Handler {
 
 func (h *Handler) awaitReplication(r *http.Request) error {
 	exempt := slices.ContainsFunc(withoutStandby, func(prefix string) bool { return strings.HasPrefix(r.URL.EscapedPath(), prefix) })
-	timeout := standbyTimeout
-	if exempt {
-		timeout = recordTimeout
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), timeout)
+	ctx, cancel := context.WithTimeout(r.Context(), standbyTimeout)
 	defer cancel()
+	if exempt {
+		go func() {
+			defer cancel()
+			for task.Sleep(ctx, absenceInterval) && h.o.Failover.StandbyReports() {
+			}
+		}()
+	}
 	switch err := h.o.Cluster.AwaitRecords(ctx); {
 	case exempt:
 		_ = h.o.Failover.AwaitStandby(ctx) // otherwise the record follows later

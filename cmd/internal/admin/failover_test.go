@@ -13,6 +13,7 @@ import (
 type absentStandby struct{ Failover }
 
 func (absentStandby) AwaitStandby(context.Context) error { return context.DeadlineExceeded }
+func (absentStandby) StandbyReports() bool               { return false }
 
 func TestAChangeThatTheStandbyLacksIsNoSuccess(t *testing.T) {
 	h := &Handler{o: Options{Failover: absentStandby{}, Cluster: &fake{}}}

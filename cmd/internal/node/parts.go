@@ -133,6 +133,7 @@ func (n *Node) newBroker() *session.Broker {
 		DeniedTo:       n.denied,
 		Removed:        n.removed,
 		Ready:          n.countReady,
+		AwaitRecords:   n.awaitRecords,
 		OwnedElsewhere: n.lookups.UsageElsewhere,
 		VhostHome:      n.VhostHome,
 		Starting:       func() bool { return !n.formed.Load() && !n.groups.IsStandby() },

@@ -29,6 +29,17 @@ func (n *Node) removed(x session.Removal) {
 	n.audit.Note(e)
 }
 
+// awaitRecords returns once the cluster, and a vhost's synchronous standby, have this node's audit records.
+func (n *Node) awaitRecords(ctx context.Context, group uint64, vhost string) error {
+	if err := n.trail.Await(ctx); err != nil {
+		return err
+	}
+	if err := n.groups.ReadOnly(); err != nil { // a switchover has overtaken the records
+		return err
+	}
+	return n.gate.Await(ctx, group, vhost)
+}
+
 // countReady returns the number of a queue's ready messages.
 func (n *Node) countReady(ctx context.Context, group uint64, vhost, queue string) (int, error) {
 	q, err := groups.Queue.Ask(ctx, n.groups, group, groups.Object{Vhost: vhost, Name: queue})

@@ -78,11 +78,15 @@ func (t *Trail) isKept() bool {
 	return feature.ReplicatedAudit.In(set.Level(groups.System)) && set.Status(groups.System).Leader != 0
 }
 
-// commitsHere reports whether this node can store records in its own cluster.
-func (t *Trail) commitsHere() bool {
-	full, _ := t.o.Groups.Node().ReadOnly()
-	return t.isKept() && t.o.Groups.ReadOnly() == nil && !full
+// isWritable reports whether this node can store records in its own cluster, once that has a leader.
+func (t *Trail) isWritable() bool {
+	set := t.o.Groups
+	full, _ := set.Node().ReadOnly()
+	return feature.ReplicatedAudit.In(set.Level(groups.System)) && set.ReadOnly() == nil && !full
 }
+
+// commitsHere reports whether this node can store records in its own cluster now.
+func (t *Trail) commitsHere() bool { return t.isKept() && t.isWritable() }
 
 func (t *Trail) handOver(ctx context.Context) error {
 	if !t.isKept() {
@@ -146,6 +150,7 @@ func (t *Trail) rereadFile() error {
 var errNotStored = errors.New("the cluster has not stored the record")
 
 // Await returns once the system group has this node's records so far, or at once if it cannot take any.
+// It waits out an election, or a change in another group would succeed without its record.
 func (t *Trail) Await(ctx context.Context) error {
 	t.mu.Lock()
 	last := t.passed + uint64(len(t.waiting))
@@ -154,7 +159,7 @@ func (t *Trail) Await(ctx context.Context) error {
 		t.mu.Lock()
 		passed, progress := t.passed, t.progress
 		t.mu.Unlock()
-		if passed >= last || !t.commitsHere() {
+		if passed >= last || !t.isWritable() {
 			return nil
 		}
 		select {

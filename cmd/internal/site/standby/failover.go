@@ -17,7 +17,7 @@ import (
 func (s *Site) newFailover() *driver.Driver {
 	return driver.New(driver.Options{
 		Groups: s.groups, ClusterID: s.o.Node.ClusterID, Hosts: standbyCluster{s}.Hosts, Reader: ReaderName, Position: s.gate.Position,
-		SinceCatchingUp: s.gate.SinceCatchingUp,
+		SinceCatchingUp: s.gate.SinceCatchingUp, StandbyReports: s.gate.StandbyReports,
 
 		Witness:  WitnessOptions(s.o.Host, &s.cfg),
 		Founding: s.o.Founding, PeerStalled: s.o.PeerStalled,

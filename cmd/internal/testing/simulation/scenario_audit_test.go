@@ -165,3 +165,55 @@ func TestTheAuditLogHasTheRemovalsOfQueuesWithMessages(t *testing.T) {
 		}
 	})
 }
+
+// The site is lost at the moment of the answer, so a record that merely follows it never reaches the standby.
+func TestTheAuditLogHasARemovalThatItsClientSawBeforeTheLossOfTheSite(t *testing.T) {
+	purge := func(c scriptedClient) (int, error) { return c.QueuePurge("q", false) }
+	remove := func(c scriptedClient) (int, error) { return c.QueueDelete("q", false, false, false) }
+	for _, x := range []struct {
+		name, vhost, event string
+		open               func(*Node, string) scriptedClient
+		change             func(scriptedClient) (int, error)
+	}{
+		{"purge", "{}", "queue_purged", (*Node).openClient, purge},
+		{"deletion", "{}", "queue_deleted", (*Node).openClient, remove},
+		{"fragments", `{"fragments":2}`, "queue_purged", (*Node).openClient, purge},
+		{"sidecar", "{}", "queue_deleted", (*Node).openClientBehindSidecar, remove},
+	} {
+		t.Run(x.name, func(t *testing.T) {
+			Search(t, 1, func(w *World) {
+				p := addLinkedSites(w, oneOrThree(w), 1, 2).withMemoryStore().start().protect()
+				p.primary.createVhost("team", x.vhost)
+				c := x.open(Pick(w.Random("node"), p.primary.Nodes), "team")
+				c.declare("classic", "q")
+				c.store("q", "removed")
+				messages, err := x.change(c)
+				p.cutLink()
+				p.primary.killNodes()
+				if messages != 1 || err != nil {
+					w.Errorf("%d messages were removed: %v", messages, err)
+				}
+				p.awaitFailover(failoverBound)
+				if got := p.standby.contact().changesAt(x.event); len(got) == 0 || got[0].Text != "q" || got[0].By != user {
+					w.Errorf("the other site has the records %+v", got)
+				}
+			})
+		})
+	}
+}
+
+func TestARepairWaitsForTheRecordAtASlowStandby(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		p := addLinkedSites(w, 1, 1, 1).start()
+		p.requireSync("block")
+		n := p.primary.contact()
+		w.Network.SetDelay(n.Name, p.standby.contact().Name, 1500*time.Millisecond)
+		n.mustSubmit(http.MethodPut, "/api/cluster/balance", `{"on":false}`)
+		p.cutLink()
+		p.primary.killNodes()
+		p.standby.contact().awaitSubmit(http.MethodPost, "/api/link/promote?force=true", "")
+		if got := p.standby.contact().changesAt("balance_set"); len(got) == 0 {
+			w.Errorf("the other site has no record of the change")
+		}
+	})
+}

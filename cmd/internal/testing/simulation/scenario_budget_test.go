@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -123,13 +122,7 @@ var waysOfStoring = map[string]storing{
 const behindSidecar = "AMQP 0-9-1 behind a sidecar"
 
 func (n *Node) openBehindSidecar(vhost string) func(int, string) error {
-	w, s := n.world, n.startSidecar(n.Name)
-	conn, err := amqp.DialConfig(n.AMQPURL()+vhost, amqp.Config{Dial: func(_, _ string) (net.Conn, error) {
-		return w.Clients.DialContext(context.Background(), "unix", s.socket)
-	}})
-	w.Must("connect through the sidecar", err)
-	w.Cleanup(func() { hangUp(conn) })
-	ch := scriptedClient{conn: conn, world: w}.withoutConfirms()
+	ch := n.openClientBehindSidecar(vhost).withoutConfirms()
 	return func(_ int, body string) error {
 		return ch.Publish(jobExchange, "q", false, false, amqp.Publishing{Body: []byte(body)})
 	}

@@ -53,6 +53,20 @@ func (n *Node) openClientWith(vhost string, properties amqp.Table) scriptedClien
 	w := n.world
 	conn, err := n.dialAMQP(vhost, properties)
 	w.Must("connect to "+n.Name, err)
+	return scriptedClientOn(w, conn)
+}
+
+// openClientBehindSidecar is openClient for a client with its own sidecar.
+func (n *Node) openClientBehindSidecar(vhost string) scriptedClient {
+	w, s := n.world, n.startSidecar(n.Name)
+	conn, err := amqp.DialConfig(n.AMQPURL()+vhost, amqp.Config{Dial: func(_, _ string) (net.Conn, error) {
+		return w.Clients.DialContext(context.Background(), "unix", s.socket)
+	}})
+	w.Must("connect through the sidecar", err)
+	return scriptedClientOn(w, conn)
+}
+
+func scriptedClientOn(w *World, conn *amqp.Connection) scriptedClient {
 	w.Cleanup(func() { hangUp(conn) })
 	ch, err := conn.Channel()
 	w.Must("open a channel", err)

@@ -142,6 +142,9 @@ func (d *Driver) AwaitStandby(ctx context.Context) error {
 	return nil
 }
 
+// StandbyReports reports whether the standby for which AwaitStandby waits is in contact with this node.
+func (d *Driver) StandbyReports() bool { return d.o.StandbyReports() }
+
 // governing returns the replication state that decides whether a group's changes wait for the standby. A new group has
 // no guard yet, and uses the system group's. The system group has no mode, and waits if any other group does.
 func (d *Driver) governing(id uint64) core.Link {
