@@ -66,6 +66,19 @@ func ofMajority(voters []Room) Room {
 	return r
 }
 
+// ofSmallVhosts returns the room for the vhosts that are too small to be measured, which may be in any of the groups. A group
+// without room counts only if all are such, or its alarm would block the small vhosts of the others.
+func ofSmallVhosts(groups []Room) Room {
+	someHasRoom := slices.ContainsFunc(groups, func(r Room) bool { return r.Disk > 0 })
+	least := ample
+	for _, r := range groups {
+		if r.Disk > 0 || !someHasRoom {
+			least = least.within(r)
+		}
+	}
+	return least
+}
+
 // use is a vhost's measurement, with the sums of its fragments.
 type use struct {
 	bytes, memory int64

@@ -72,3 +72,18 @@ func TestABucketSavesUpOneSecondAndKeepsItsDebt(t *testing.T) {
 		}
 	}
 }
+
+func TestAFullGroupLeavesTheSmallVhostsOfOthersTheirRoom(t *testing.T) {
+	for _, c := range []struct {
+		disks []int64
+		want  int64
+	}{{nil, unlimited}, {[]int64{7, 5}, 5}, {[]int64{7, 0, 5}, 5}, {[]int64{0, 0}, 0}} {
+		var groups []Room
+		for _, disk := range c.disks {
+			groups = append(groups, Room{Disk: disk, Memory: unlimited})
+		}
+		if got := ofSmallVhosts(groups).Disk; got != c.want {
+			t.Errorf("groups with %v leave %d bytes, want %d", c.disks, got, c.want)
+		}
+	}
+}

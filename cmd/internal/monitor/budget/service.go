@@ -147,7 +147,7 @@ func (s *Service) addUp() (usual use) {
 		inUse += u.InUse
 	}
 	s.shared = inUse > 1
-	usual.room = ample
+	var rooms []Room
 	var own report
 	if s.shared {
 		own = s.ownReport()
@@ -155,7 +155,7 @@ func (s *Service) addUp() (usual use) {
 	s.uses = map[string]*use{}
 	for group, measured := range s.measured {
 		room := s.roomOf(group, own)
-		usual.room = usual.room.within(room)
+		rooms = append(rooms, room)
 		usual.queues = max(usual.queues, measured.Queues)
 		for _, v := range measured.Vhosts {
 			if home, _ := s.o.Home(v.Name); home.ID != v.ID || !isIn(home, group) { // a deleted vhost, or the copy of a move
@@ -167,6 +167,7 @@ func (s *Service) addUp() (usual use) {
 			s.uses[v.Name].add(&v, room)
 		}
 	}
+	usual.room = ofSmallVhosts(rooms)
 	maps.DeleteFunc(s.buckets, func(vhost string, _ *bucket) bool { return s.uses[vhost] == nil })
 	maps.DeleteFunc(s.published, func(vhost string, _ int64) bool { return s.uses[vhost] == nil })
 	return usual
