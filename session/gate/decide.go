@@ -37,13 +37,14 @@ func (x *Gate) Decide() {
 }
 
 func (g *group) decide(now time.Time) {
+	automatic := g.gate.o.Automatic != nil && g.gate.o.Automatic()
 	g.mu.Lock()
 	g.sample(now)
 	g.prune()
 	if g.set(now) {
 		g.release()
 	}
-	state, standby, why := g.evaluate(now)
+	state, standby, why := g.evaluate(now, automatic)
 	changes := (state != g.link.Confirms || standby != g.link.ConfirmsFor) && g.link.Role != core.RoleStandby && !g.unknown
 	d := decision{state, standby, now}
 	again := d.state == g.decided.state && d.standby == g.decided.standby && now.Sub(g.decided.at) < proposalPause
@@ -114,14 +115,14 @@ func (x *Gate) SinceCatchingUp(name string) time.Duration {
 
 // evaluate returns the state that the gate should have, its synchronous standby, and the reason for
 // a change.
-func (g *group) evaluate(now time.Time) (state entry.GateState, standby, why string) {
+func (g *group) evaluate(now time.Time, automatic bool) (state entry.GateState, standby, why string) {
 	l := &g.link
 	switch next := g.replacement(now); {
 	case l.Guard.On(): // with automatic failover, only the failover guard changes the gate
 	case len(g.confirms) == 0:
 		return entry.GateOff, "", "no policy asks for it"
 	case l.Confirms == entry.GateOff:
-		if name, ok := g.candidate(now); ok {
+		if name, ok := g.candidate(now); ok && !(automatic && g.waitsOnlyByDefault()) {
 			return entry.GateUp, name, "the standby has caught up"
 		}
 	case next != "":
@@ -136,6 +137,15 @@ func (g *group) evaluate(now time.Time) (state entry.GateState, standby, why str
 		}
 	}
 	return l.Confirms, l.ConfirmsFor, ""
+}
+
+// waitsOnlyByDefault reports whether nobody has chosen to block for a lost standby. Under automatic failover such a group
+// waits for its first guard. Otherwise the loss of the standby before that guard would stop the primary for good. g.mu is held.
+func (g *group) waitsOnlyByDefault() (only bool) {
+	g.g.View(func(m *core.View) {
+		only = m.ReplicationMode() == core.DefaultMode && !slices.ContainsFunc(m.GuardedConfirms(), core.Confirm.Blocks)
+	})
+	return only
 }
 
 // shortestTimeout returns the shortest time without progress after which some vhost's policy gives up

@@ -46,6 +46,8 @@ type Options struct {
 	Eligible func(standby string) bool
 	// Promotable returns the standby that could be promoted without force, or "". It must not block, and may be nil.
 	Promotable func() string
+	// Automatic reports whether automatic failover is enabled. It may be nil.
+	Automatic func() bool
 }
 
 // Gate holds a node's effects until a standby has their entries. See the package documentation.

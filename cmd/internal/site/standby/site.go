@@ -157,7 +157,8 @@ func New(o Options) *Site {
 	s.gate = gate.New(gate.Options{
 		Groups: data, System: s.groups.System().State, Leads: s.groups.Leads, Propose: s.groups.ProposeLocal,
 		Cluster: o.Node.ClusterID, Changed: s.gateChanged, Eligible: s.eligible, Promotable: s.promotable,
-		Dispatch: o.Broker.Dispatch, Connected: o.Broker.Connected, Disconnect: o.Broker.Disconnect, VhostOf: o.Broker.VhostOf,
+		Automatic: func() bool { return s.failover.Enabled() },
+		Dispatch:  o.Broker.Dispatch, Connected: o.Broker.Connected, Disconnect: o.Broker.Disconnect, VhostOf: o.Broker.VhostOf,
 	})
 	s.groups.OnAdded(func(r *groups.Replica) { s.gate.AddGroup(r.ID, r.State) })
 	synchronousAges.Serve(s.groups, s.synchronousAges)

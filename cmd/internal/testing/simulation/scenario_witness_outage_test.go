@@ -207,3 +207,19 @@ func TestADeletedRecordPromotesNobodyUntilFailoverIsEnabledAgain(t *testing.T) {
 		p.awaitFailover(failoverBound, clients)
 	})
 }
+
+func TestTheLossOfAStandbyBeforeItsProtectionBlocksNobody(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		p := addLinkedSites(w, 1, 1, 1).withMemoryStore().start().protect()
+		p.primary.killNodes()
+		p.awaitFailover(failoverBound)
+		p.cutWitnessFrom(p.primary.Nodes)
+		p.primary.Start()
+		p = linkedSites{w, p.standby, p.primary}
+		p.standby.contact().awaitText("/api/link", `"role":"standby","cluster"`)
+		p.awaitCaughtUp()
+		time.Sleep(noticeTime)
+		p.standby.killNodes()
+		p.primary.contact().storeWork(1)
+	})
+}
