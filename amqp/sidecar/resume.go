@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/sidecar/internal/frames"
@@ -117,13 +118,13 @@ func (c *conn) leave(l *link, err error) error {
 	c.s.processes.leave(l)
 	idle, broken, status := !l.sending, l.broken, c.session.Link()
 	c.mu.Unlock()
-	c.pass(state.Unlinked{ByNode: closedByNode})
+	last := c.pass(state.Unlinked{ByNode: closedByNode}).Frames
 	// A node that gets no input keeps sending, and then hangs up because it has missed the heartbeats.
 	if !closedByNode && c.ctx.Err() == nil && status.Unread && time.Since(status.Progressed) >= time.Second {
 		c.s.nodes.noteStall(l.node)
 	}
 	if closedByNode && idle {
-		_ = l.put(frames.CloseOk()) // without it, the session ends a few seconds later
+		_ = l.put(slices.Concat(append(last, frames.CloseOk())...)) // without it, the session ends a few seconds later
 	}
 	l.close()
 	if broken != nil && (errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe)) {

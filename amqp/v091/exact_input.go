@@ -83,6 +83,9 @@ func (r *receiver) exactFrame(f *wire.Frame, last bool) {
 		r.setPace(0)
 	}
 	switch kind := exact.KindOf(f); {
+	case r.phase == closing && kind == exact.KindReceipt:
+		r.takeLastReceipt(f)
+		return
 	case r.phase != running || f.Type == wire.FrameHeartbeat || (f.Channel == 0 && id == wire.IDConnectionClose):
 		r.handle(f)
 		return
@@ -168,6 +171,16 @@ func (r *receiver) takeReceipt(f *wire.Frame, last bool) {
 		r.session.Hurry()
 	}
 	r.updateLease()
+}
+
+// takeLastReceipt notes what the application has got before the node's close. Otherwise the end of the session would
+// repeat its latest auto-acknowledged deliveries.
+func (r *receiver) takeLastReceipt(f *wire.Frame) {
+	var last exact.Receipt
+	if exact.Decode(f, &last) {
+		r.exact.receipt.Written = last.Written
+		r.exact.changed = true
+	}
 }
 
 func (r *receiver) takePace(f *wire.Frame) {

@@ -227,12 +227,12 @@ func (e *Sending) apply(s *Session) {
 	}
 	var all net.Buffers
 	if l.sent < in.Requested || !l.receipted { // a request is answered early only after the receipt of earlier replies
-		all = e.appendReceipt(s, all)
+		all = appendReceipt(s, all)
 	}
 	if !s.results.heldBack {
 		all, l.sent = in.AppendFrom(all, l.sent, writeBytes)
 	}
-	all = append(e.appendReceipt(s, all), e.Queries...)
+	all = append(appendReceipt(s, all), e.Queries...)
 	if !l.closeSent && l.sent == in.End && s.mayClose() {
 		all = append(all, s.ending.closeFrame)
 		l.closeSent = true
@@ -242,7 +242,7 @@ func (e *Sending) apply(s *Session) {
 }
 
 // appendReceipt appends a receipt if the node's last one is outdated.
-func (*Sending) appendReceipt(s *Session, all net.Buffers) net.Buffers {
+func appendReceipt(s *Session, all net.Buffers) net.Buffers {
 	l, r := &s.link, s.receipt()
 	if l.closeSent || (r == l.receipt && l.receipted) {
 		return all
@@ -311,6 +311,7 @@ func (s *Session) Link() LinkStatus {
 }
 
 // Unlinked says that the link has ended. A node that has closed it has said in its last mark how much it has applied.
+// The result's Frames precede the answer to that close.
 type Unlinked struct{ ByNode bool }
 
 func (e Unlinked) apply(s *Session) {
@@ -319,6 +320,8 @@ func (e Unlinked) apply(s *Session) {
 	}
 	if !e.ByNode {
 		s.hello.Sent = max(s.hello.Sent, s.link.sent)
+	} else if s.uses.autoAcks { // if the session ends, the deliveries without a receipt return to their queues
+		s.actions.Frames = appendReceipt(s, nil)
 	}
 	s.phase = Searching
 	s.link = link{}

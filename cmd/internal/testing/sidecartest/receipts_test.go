@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
 // wantFresh checks that a queue has exactly the numbers from first up to end, and that none counts as delivered.
@@ -91,6 +92,19 @@ type timeLimited struct{ *client }
 func (c timeLimited) Read(b []byte) (int, error) {
 	_ = c.SetReadDeadline(time.Now().Add(time.Second))
 	return c.Conn.Read(b)
+}
+
+func TestAnOperatorsCloseRepeatsNoAutomaticallyAcknowledgedDelivery(t *testing.T) {
+	withSite(t, func(s *site) {
+		nodetest.NewUser(s.T, s.n, "ann", ".*", ".*", ".*")
+		a := s.applicationAt("ann:secret@"+s.address, nil).declare("q")
+		deliveries := a.consume("q", true)
+		s.bystander().publish("q", 0, 1)
+		a.next(deliveries)
+		nodetest.Call(s.T, s.n, "DELETE", "/api/connections/username/ann", "", 204)
+		time.Sleep(10 * time.Second)
+		s.wantFresh("q", 0, 0)
+	})
 }
 
 func TestTheDeliveriesThatADeadSidecarHasNotReportedReturnFlagged(t *testing.T) {
