@@ -39,11 +39,14 @@ func STOMPSessions(w *World) Clients {
 	return s
 }
 
-// start runs a client, and connects it to the next node whenever its connection ends.
+// start runs a client, and connects it to the next node whenever its connection ends. It leaves a site only if a node has not
+// served it, because a wait at each node of a standby could keep the consumer behind the publisher for ever.
 func (s *stompSessions) start(name string, client func(*stomptest.Client, *rand.Rand) error) (stop func()) {
 	w := s.world
 	nodes, random := w.Nodes(), w.Random("STOMP "+name)
+	var serving *Site // that of the last attempt, if it has logged in
 	connect := func(ctx context.Context, n *Node) error {
+		serving = nil
 		ctx, disconnect := context.WithCancel(ctx)
 		defer disconnect()
 		conn, err := configUntil(ctx, w).Dial("tcp", n.Name+stompPort)
@@ -59,11 +62,15 @@ func (s *stompSessions) start(name string, client func(*stomptest.Client, *rand.
 		if exists && reply.Headers["x-session-state"] == "new" {
 			w.Errorf("%s has forgotten the session of the STOMP %s", n.Name, name)
 		}
+		serving = n.Site
 		return client(c, random)
 	}
 	return runUntilStopped(w, func(ctx context.Context) {
 		for i := random.IntN(len(nodes)); ctx.Err() == nil; i++ {
 			n := nodes[i%len(nodes)]
+			if serving != nil && n.Site != serving {
+				continue
+			}
 			if err := connect(ctx, n); err != nil {
 				w.Eventf("the STOMP %s has lost %s: %v", name, n.Name, err)
 			}
