@@ -117,7 +117,7 @@ func javaWorker(t *testing.T, family, class string) programs.Client {
 	run(t, "javac", "-J"+quickStart, "-proc:none", "-Xlint:all,-try,-classfile", "-Werror", "-cp", path, "-d", classes,
 		sources+class+".java", sources+"Broker.java")
 	return func(_ string, args ...string) *exec.Cmd {
-		return exec.Command("java", append([]string{quickStart, "-cp", path, class}, args...)...)
+		return exec.Command("java", append([]string{quickStart, programs.JavaNativeAccess, "-cp", path, class}, args...)...)
 	}
 }
 

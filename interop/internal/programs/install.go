@@ -186,6 +186,9 @@ func Java(t testing.TB) Client {
 	return JavaWith(t, "programs/pom.xml")
 }
 
+// JavaNativeAccess keeps Java's warning about Netty's native library out of a program's output.
+const JavaNativeAccess = "--enable-native-access=ALL-UNNAMED"
+
 // JavaWith returns a client that runs the test's Java programs with the libraries of the given
 // pom.xml.
 func JavaWith(t testing.TB, pom string) Client {
@@ -205,7 +208,8 @@ func JavaWith(t testing.TB, pom string) Client {
 		for word := range strings.SplitSeq(program, "-") {
 			class += strings.ToUpper(word[:1]) + word[1:]
 		}
-		return exec.Command("java", append([]string{"-XX:TieredStopAtLevel=1", "-cp", classes + ":" + path, class}, args...)...)
+		fixed := []string{"-XX:TieredStopAtLevel=1", JavaNativeAccess, "-cp", classes + ":" + path, class}
+		return exec.Command("java", append(fixed, args...)...)
 	}
 }
 
