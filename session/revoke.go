@@ -144,8 +144,8 @@ func (s *Session) endRefused() {
 	})
 }
 
-// reauthorize ends the session if its user may no longer be in the vhost. A consumer that may no
-// longer read ends the session too, or only its channel if byChannel is set. The caller holds no
+// reauthorize ends the session if its user may no longer be in the vhost, or use its will or a subscription. A
+// consumer that may no longer read ends the session too, or only its channel if byChannel is set. The caller holds no
 // lock.
 func (s *Session) reauthorize(byChannel bool) {
 	if s.access == nil {
@@ -158,6 +158,9 @@ func (s *Session) reauthorize(byChannel bool) {
 	why := s.excluded()
 	if text := s.revokedWill(); text != "" {
 		s.willRevoked.Store(true)
+		why = cmp.Or(why, &Error{Code: core.CodeAccessRefused, Text: text})
+	}
+	if text := s.topics.revoked(s.access); text != "" {
 		why = cmp.Or(why, &Error{Code: core.CodeAccessRefused, Text: text})
 	}
 	if why != nil {

@@ -66,6 +66,7 @@ type Session struct {
 	access     *auth.Access // nil allows everything
 	external   *external    // nil for a local user
 	consumers  consumers
+	topics     topics
 	links      bool           // Client.Links
 	inherited  *core.Namesake // the session that was handed over for the attach; may be nil
 	timestamps Timestamps

@@ -218,5 +218,5 @@ func (s *Session) revokedWill() string {
 	if s.will == nil || (s.external != nil && s.external.lease.Check() != nil) {
 		return ""
 	}
-	return s.access.StillPublishes(s.will.exchange, s.will.key)
+	return s.access.StillPermits(auth.Write, s.will.exchange, s.will.key)
 }

@@ -53,9 +53,9 @@ func compileForClient(text, id string) *pattern.Pattern {
 	return p
 }
 
-// StillPublishes returns "" if the user may still publish with a routing key to a topic exchange,
+// StillPermits returns "" if the user may still write or read a routing key of a topic exchange,
 // or the text of a refusal. Like StillReads, it is safe from any goroutine and asks no Authorizer.
-func (a *Access) StillPublishes(exchange, key string) string {
+func (a *Access) StillPermits(op Operation, exchange, key string) string {
 	if a.Remote() != nil {
 		return ""
 	}
@@ -67,8 +67,8 @@ func (a *Access) StillPublishes(exchange, key string) string {
 		clientID: a.clientID,
 		isTopic:  func(string) bool { return true },
 	}
-	if refusal := own.May(Write, Exchange, exchange); refusal != "" {
+	if refusal := own.May(op, Exchange, exchange); refusal != "" {
 		return refusal
 	}
-	return own.MayTopic(Write, exchange, key)
+	return own.MayTopic(op, exchange, key)
 }

@@ -145,6 +145,7 @@ func (s *sender) accept(x accepted) {
 	s.appendPacket(wire.Connack, []byte{present, byte(wire.Success)}, x.properties, nil)
 	for _, sub := range slices.Concat(x.state.Subscriptions, x.state.Broken) {
 		s.subscriptions.put(sub)
+		s.session.Subscribed(&sub)
 	}
 	for _, id := range x.state.Incomplete {
 		s.track(id, delivery{awaits: wire.Pubcomp})

@@ -199,9 +199,11 @@ func (s *sender) applyReply(x *request, reply *session.Event) (wire.Reason, *wir
 		return 0, errorOf(&session.Error{Code: reply.Code, Text: reply.Text})
 	case x.removes:
 		s.subscriptions.remove(&x.subscription)
+		s.session.Unsubscribed(x.subscription.Name)
 		return wire.Success, nil
 	}
 	s.subscriptions.put(x.subscription)
+	s.session.Subscribed(&x.subscription)
 	return wire.Reason(x.subscription.Options & optionQoS), nil
 }
 

@@ -60,6 +60,27 @@ func TestAnMQTTSessionBelongsToItsUser(t *testing.T) {
 	})
 }
 
+func TestARevokedTopicEndsTheConnectionsThatSubscribeToIt(t *testing.T) {
+	withMQTT(t, nil, func(t *testing.T, n *Node) {
+		nodetest.NewUser(t, n, "device", ".*", ".*", ".*")
+		open := func(id, filter string) *mqtttest.Client {
+			return openMQTT(t, n, mqtttest.Options{ID: id, User: "device", Persistent: true}).Subscribe(filter, 0).Want("SUBACK 00")
+		}
+		kept, all, wide := open("kept", "kept/a"), open("all", "#"), open("wide", "kept/+")
+		left := open("left", "other").Unsubscribe("other").Want("UNSUBACK 00")
+		replaced := open("resumed", "other")
+		resumed := mqtttest.Dial(t, n, mqtttest.Options{ID: "resumed", User: "device", Persistent: true}).Want("CONNACK present 00")
+		replaced.Want("DISCONNECT 8e")
+		permitTopics(t, n, `^kept[.][a*]$`)
+		for _, c := range []*mqtttest.Client{all, wide, resumed} {
+			c.Want("DISCONNECT 87")
+		}
+		openMQTT(t, n, mqtttest.Options{}).Publish(mqtttest.Message{Topic: "kept/a"})
+		kept.Want("kept/a q0")
+		left.Want("nothing")
+	})
+}
+
 func TestRevokedPermissionsEndMQTTWillsAndConnections(t *testing.T) {
 	withMQTT(t, nil, func(t *testing.T, n *Node) {
 		nodetest.NewUser(t, n, "device", ".*", ".*", ".*")
