@@ -2,6 +2,7 @@ package amqp_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/understudy-mq/understudy/internal/stomptest"
 )
@@ -42,6 +43,11 @@ func TestSTOMPGivesNoReceiptForAQueueThatHasGone(t *testing.T) {
 		c.post(stompSend("page", "without a receipt"))
 		r.holds("stays 3 0")
 		c.do(stompSend("page", "later"))
+		r.holds("page 1 0", "stays 3 0")
+
+		other.do(remove...)
+		time.Sleep(time.Second)
+		c.post(stompSend("page", "without a receipt, but not concurrent"))
 		r.holds("page 1 0", "stays 3 0")
 
 		other.do(remove...)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -138,16 +139,34 @@ func declaration(f *frame, d destination, name string) *entry.QueueDeclare {
 // declaredQueue is a connection's declaration of the queue of a /queue destination.
 type declaredQueue struct {
 	command  entry.QueueDeclare
-	left     bool   // a subscription to the queue has ended since, which may have deleted the queue
-	returned uint64 // shared.returned at the declaration
+	left     bool      // a subscription to the queue has ended since, which may have deleted the queue
+	returned uint64    // shared.returned at the declaration
+	seen     time.Time // when the queue was last declared or found
+}
+
+// queueRecheck is how long a SEND takes a declared queue to exist.
+const queueRecheck = time.Second
+
+// stillExists reports whether a SEND can skip the declaration of a queue. Without the lookup, a sender that asks for no
+// receipts would lose its first message after the queue's end, however much later.
+func (r *receiver) stillExists(q *declaredQueue) bool {
+	if q == nil || q.left || q.returned != r.returned.Load() {
+		return false
+	}
+	if time.Since(q.seen) < queueRecheck {
+		return true
+	}
+	q.seen = time.Now()
+	_, found := r.look.Queue(r.vhost, q.command.Name)
+	return found
 }
 
 // ensureQueue declares the queue of a /queue destination at the connection's first use, so that
 // later frames need not repeat its arguments. It declares the queue again for each subscription, and
-// after the end of one or a returned SEND, because the queue may be gone. It fails if any header has been found invalid.
+// whenever the queue may be gone. It fails if any header has been found invalid.
 func (r *receiver) ensureQueue(f *frame, d destination, channel uint16) *fault {
 	earlier, returned := r.declared[d.key], r.returned.Load()
-	if d.prefix != toQueue || (earlier != nil && !earlier.left && earlier.returned == returned && f.command == "SEND") {
+	if d.prefix != toQueue || (f.command == "SEND" && r.stillExists(earlier)) {
 		return f.invalid
 	}
 	if session.CleanName(d.key) != d.key { // the declare would drop them, and the message would miss its queue
@@ -164,7 +183,7 @@ func (r *receiver) ensureQueue(f *frame, d destination, channel uint16) *fault {
 	}
 	delete(r.declared, d.key)
 	if len(r.declared) < declaredKept && len(x.Arguments) <= declaredBytesKept {
-		r.declared[x.Name] = &declaredQueue{command: x, returned: returned}
+		r.declared[x.Name] = &declaredQueue{command: x, returned: returned, seen: time.Now()}
 	}
 	x.Channel = channel
 	x.NoWait = true
