@@ -40,13 +40,22 @@ func backupSetCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		plan.EncryptTo = recipients.PublicKeys()
-		plan.Unencrypted = encryption.unencrypted
-		return setBackup(c, plan, noWait)
+		request := map[string]any{"to": plan.To, "s3": plan.S3, "encrypt_to": recipients.PublicKeys(), "unencrypted": encryption.unencrypted}
+		ifGiven := func(flag, field string, value any) {
+			if cmd.Flags().Changed(flag) {
+				request[field] = value
+			}
+		}
+		ifGiven("keep", "keep", plan.Keep)
+		ifGiven("every", "every_seconds", plan.EverySeconds)
+		ifGiven("verify-every", "verify_every_seconds", plan.VerifyEverySeconds)
+		ifGiven("point-in-time", "point_in_time", plan.PointInTime)
+		return setBackup(c, plan.To, request, noWait)
 	})
 	cmd.Long = `Make the cluster back itself up, continuously by default. Every node first tests the destination, and
 nothing changes if one cannot use it. The command then waits until the first backup is verified; the
-cluster continues if you interrupt it. Each call replaces all earlier backup settings.
+cluster continues if you interrupt it. A later call keeps the schedule, retention and encryption unless its
+flags change them.
 
 The cluster stores the keys of --s3-credentials-file, and never shows them. Without that flag, each node
 uses the AWS variables, profile or role of its own host, not those of this command.`
@@ -72,8 +81,8 @@ func backupInterval(flag, text string) (seconds int64, err error) {
 	return int64(interval.Seconds()), nil
 }
 
-func setBackup(c *client, plan api.BackupPlan, noWait bool) error {
-	response, err := c.Do(http.MethodPut, "/api/backup", plan)
+func setBackup(c *client, to string, request any, noWait bool) error {
+	response, err := c.Do(http.MethodPut, "/api/backup", request)
 	if err != nil {
 		return err
 	}
@@ -94,7 +103,7 @@ func setBackup(c *client, plan api.BackupPlan, noWait bool) error {
 			cmp.Or(status.Error, status.VerifyError, strings.Join(status.Damaged, "; "), "the state is "+status.State))
 	}
 	warn(c.Progress, status.Damaged)
-	return c.result(status, "Backup %s is in %s and verified. The cluster continues by itself.", status.Backup, plan.To)
+	return c.result(status, "Backup %s is in %s and verified. The cluster continues by itself.", status.Backup, to)
 }
 
 func backupShowCommand() *cobra.Command {

@@ -38,8 +38,8 @@ sites first. In a declared deployment, you need this command only after another 
 
 From then on, a vhost is synchronous unless understudy standby mode or a link-confirm policy says otherwise.
 Run it again if the witness has lost its record.`
-	enable.Flags().DurationVar(&after, "after", 3*time.Second,
-		"how long the primary must be unreachable before the standby takes over, 3s to 10m")
+	enable.Flags().DurationVar(&after, "after", 0,
+		"how long the primary must be unreachable before the standby takes over, 3s to 10m (default: the last value, or failover-after)")
 
 	disable = verb("disable", "Turn automatic failover off", cobra.NoArgs, func(c *client, _ []string) error {
 		if force {

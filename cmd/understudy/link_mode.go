@@ -41,23 +41,21 @@ func modeCommand() *cobra.Command {
 	cmd.Long = `Without MODE, show each vhost's replication mode, and the mode that is in force now.
 
 MODE is sync, bounded, async or default. Set it at the primary. It applies to all present and future vhosts that have no
-link-confirm policy, once a standby has caught up. The default is sync. --sites without MODE keeps the present mode.`
+link-confirm policy, once a standby has caught up. The default is sync. --sites without MODE keeps the present mode,
+and only the MODE default removes the sites.`
 	cmd.Flags().StringVar(&onLoss, "on-loss", "", "while the standby is unreachable: block (the default), or degrade(TIME) to continue alone")
 	cmd.Flags().StringVar(&maxLag, "max-lag", "", "the replication lag that blocks publishers; 5s by default")
 	cmd.Flags().StringSliceVar(&sites, "sites", nil, "the site-name of each site that may be the synchronous standby; any by default")
 	return cmd
 }
 
-// setMode stores a mode with its other keys. An empty mode keeps those stored keys that are not given.
+// setMode stores a mode with its other keys. An empty mode keeps those stored keys that are not given. The sites stay
+// in any case, or a distant one could become the synchronous standby.
 func (c *client) setMode(mode string, keys map[string]any) error {
 	if sites, ok := keys[api.ModeSites].([]string); ok {
 		if err := c.checkSites(sites); err != nil {
 			return err
 		}
-	}
-	if mode != "" && mode != "default" {
-		keys["link-confirm"] = mode
-		return c.Put(modeParameterPath, map[string]any{"value": keys})
 	}
 	var globals []api.GlobalParameter
 	if err := c.Fetch("/api/global-parameters", &globals); err != nil {
@@ -72,6 +70,10 @@ func (c *client) setMode(mode string, keys map[string]any) error {
 	}
 	if mode == "default" {
 		return nil
+	}
+	if mode != "" {
+		maps.DeleteFunc(stored, func(key string, _ any) bool { return key != api.ModeSites })
+		stored["link-confirm"] = mode
 	}
 	maps.Copy(stored, keys)
 	return c.Put(modeParameterPath, map[string]any{"value": stored})

@@ -504,6 +504,10 @@ const (
 	// Before: the audit log stays in the nodes' files, because older nodes would read all its records at each change.
 	// After: the system group has its changes too.
 	ReplicatedAudit Gate = 8
+
+	// Before: the plan of the backups has its S3 keys, because an older leader takes them from there.
+	// After: it leaves out those that a declared deployment gives every node.
+	DeclaredBackupKeys Gate = 8
 )
 
 // The changes of feature level 8 that concern operators' moves and removals.

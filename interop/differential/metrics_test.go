@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -55,8 +56,10 @@ type monitored struct {
 
 func startMonitored(t *testing.T, nodes int) monitored {
 	b := monitored{ports: loopback.Addresses(t, nodes)}
+	switched := t.TempDir() // RabbitMQ's configuration opens all routes of the port
+	check(t, os.WriteFile(filepath.Join(switched, "rabbitmq.conf"), nil, 0o600))
 	c := harness.Start(t, harness.Options{Nodes: nodes, NodeArgs: func(n *harness.Node) []string {
-		return []string{"--metrics", b.ports[n.ID-1]}
+		return []string{"--config", switched, "--metrics", b.ports[n.ID-1]}
 	}})
 	if nodes > 1 {
 		check(t, c.StopBalancing(t.Context()))

@@ -129,8 +129,10 @@ type Options struct {
 	// MetricsPerObject makes /metrics of the metrics port answer like /metrics/per-object. The admin
 	// port is unaffected, because it names queues only after a login.
 	MetricsPerObject bool
-	Version          string
-	Logger           *slog.Logger
+	// MetricsLikeRabbitMQ opens the per-object routes of the metrics port, as RabbitMQ's scrapers expect.
+	MetricsLikeRabbitMQ bool
+	Version             string
+	Logger              *slog.Logger
 
 	PathPrefix string // the path of the web UI, for the overview; see Below
 }
@@ -185,8 +187,15 @@ var _ http.Handler = (*Handler)(nil)
 // Plain returns the handler for the metrics port, which has no TLS and no authentication. It serves
 // /health and the metrics that RabbitMQ serves there.
 func (h *Handler) Plain() http.Handler {
-	routes := append(h.watchRoutes(), route{"GET", "/metrics/per-object", h.o.Metrics.ServeHTTP},
-		route{"GET", "/metrics/detailed", h.o.Metrics.ServeHTTP}, route{"GET", "/metrics/memory-breakdown", h.o.Metrics.ServeHTTP})
+	objects := func(w http.ResponseWriter, r *http.Request) {
+		if !h.o.MetricsPerObject && !h.o.MetricsLikeRabbitMQ {
+			http.Error(w, "these metrics name every queue: scrape the admin port with a login, or set metrics-per-object", http.StatusForbidden)
+			return
+		}
+		h.o.Metrics.ServeHTTP(w, r)
+	}
+	routes := append(h.watchRoutes(), route{"GET", "/metrics/per-object", objects},
+		route{"GET", "/metrics/detailed", objects}, route{"GET", "/metrics/memory-breakdown", h.o.Metrics.ServeHTTP})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if h.o.MetricsPerObject && r.URL.Path == "/metrics" {
 			r = r.Clone(r.Context())

@@ -277,6 +277,7 @@ func (f *fake) handler() *Handler {
 		Sessions:    f,
 		Upgrades:    f,
 		Encryption:  f,
+		Backups:     noBackups{},
 		Login:       f.login,
 		Logins:      f,
 		Nobody:      f.nobody,
@@ -287,6 +288,11 @@ func (f *fake) handler() *Handler {
 		Logger:      slog.New(slog.DiscardHandler),
 	})
 }
+
+// noBackups is a cluster without a plan.
+type noBackups struct{ Backups }
+
+func (noBackups) Plan() (api.BackupPlan, bool) { return api.BackupPlan{}, false }
 
 // call sends a request as guest from loopback, unless edit says otherwise.
 func (f *fake) call(method, path, body string, edit ...func(*http.Request)) *httptest.ResponseRecorder {

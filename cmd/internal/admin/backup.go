@@ -13,6 +13,8 @@ import (
 type Backups interface {
 	// Status returns the state of the automatic backups, without secrets. Errors: Unavailable.
 	Status(ctx context.Context) (api.BackupStatus, error)
+	// Plan returns the stored plan, with its secrets, and reports whether it is in force.
+	Plan() (api.BackupPlan, bool)
 	// Set tests the plan's destination, and stores the plan. Errors: Conflict, Unavailable.
 	Set(ctx context.Context, by string, p api.BackupPlan) (api.BackupAccepted, error)
 	Delete(ctx context.Context, by string) error
@@ -52,9 +54,18 @@ func (h *Handler) backupStatus(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) setBackup(w http.ResponseWriter, r *http.Request) {
-	plan := api.DefaultBackupPlan()
+	// A default in place of a stored value could delete backups, or end their encryption.
+	plan, _ := h.o.Backups.Plan()
+	if plan.To == "" {
+		plan = api.DefaultBackupPlan()
+	}
+	encryption := plan.BackupEncryption
+	plan.To, plan.S3, plan.BackupEncryption = "", api.BackupStore{}, api.BackupEncryption{}
 	if !decodeStrictly(w, r, &plan) {
 		return
+	}
+	if len(plan.EncryptTo) == 0 && !plan.Unencrypted {
+		plan.EncryptTo = encryption.EncryptTo
 	}
 	accepted, err := h.o.Backups.Set(r.Context(), caller(r).Name, plan)
 	if err != nil {

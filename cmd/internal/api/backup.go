@@ -15,7 +15,7 @@ type BackupPlan struct {
 	S3 BackupStore `json:"s3,omitzero"`
 }
 
-// DefaultBackupPlan returns the values of the fields that a request omits.
+// DefaultBackupPlan returns the values of the fields that a cluster's first request omits.
 func DefaultBackupPlan() BackupPlan {
 	const day = 24 * 60 * 60
 	return BackupPlan{Keep: 7, EverySeconds: day, VerifyEverySeconds: day, PointInTime: true}

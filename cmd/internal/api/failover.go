@@ -89,7 +89,7 @@ type StandbyRemoval struct {
 
 // FailoverChange is the body of a request that changes automatic failover or the witness's record.
 type FailoverChange struct {
-	// AfterSeconds is how long the primary must be unreachable before a failover; 0 is the default.
+	// AfterSeconds is how long the primary must be unreachable before a failover; 0 keeps the last value.
 	AfterSeconds float64 `json:"after_seconds,omitempty"`
 	// ForSeconds ends a pause after that time; 0 is until it is resumed.
 	ForSeconds float64 `json:"for_seconds,omitempty"`

@@ -480,3 +480,18 @@ func TestOnlyASettingOrRabbitMQsConfigurationBringsAnUnsafeValue(t *testing.T) {
 		}
 	}
 }
+
+func TestRabbitMQsConfigurationAdmitsOnlyTheBackendsThatItNames(t *testing.T) {
+	const switched = "SYS_PREFIX=. UNDERSTUDY_RABBITMQ_CONFIG=true "
+	for environ, want := range map[string]string{
+		"":       "oauth2 local ldap http",
+		switched: "local",
+		switched + "UNDERSTUDY_AUTH_BACKENDS=ldap":              "ldap",
+		switched + "UNDERSTUDY_AUTH_HTTP_USER_PATH=http://auth": "local http",
+	} {
+		c, err := load(t, nil, "", strings.Fields(environ)...)
+		if got := strings.Join(c.AuthOrder(), " "); err != nil || got != want {
+			t.Errorf("%s: got %q (%v), want %q", environ, got, err, want)
+		}
+	}
+}

@@ -101,6 +101,12 @@ func (l *loader) adaptDefaults(c *Config) {
 	case c.RabbitMQ.Translated != nil:
 		set("auth-http-method", &c.AuthHTTPMethod, "get")
 		set("report-readers", &c.ReportReaders, ReadersAuto)
+		// The stored rules of OAuth 2 and LDAP outlive their keys, and would go on admitting users whom RabbitMQ refuses.
+		backends := "local"
+		if c.AuthHTTPUserPath != "" {
+			backends += ",http"
+		}
+		set("auth-backends", &c.AuthBackends, backends)
 	case c.AMQPS != "":
 		set("amqp", &c.AMQP, "")
 	}

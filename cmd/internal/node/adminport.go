@@ -85,7 +85,8 @@ func (n *Node) serveAdmin() error {
 		Logger:      n.log,
 		Reader:      func(ctx context.Context) admin.Reader { return m.For(ctx) },
 
-		MetricsPerObject: n.cfg.MetricsPerObject,
+		MetricsPerObject:    n.cfg.MetricsPerObject,
+		MetricsLikeRabbitMQ: n.cfg.RabbitMQ.Translated != nil,
 	})
 	n.openAdmin(n.afterRecords(page), n.afterRecords(page.Plain()))
 	return nil

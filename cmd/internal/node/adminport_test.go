@@ -104,8 +104,8 @@ func TestThePortForMetricsIsPlainAndShowsThemAndHealthAlone(t *testing.T) {
 	n, _, _ := secured(t)
 	for path, want := range map[string]int{
 		"/metrics":            200,
-		"/metrics/per-object": 200,
-		"/metrics/detailed":   200,
+		"/metrics/per-object": 403,
+		"/metrics/detailed":   403,
 		"/health/live":        200,
 		"/health/ready":       200,
 		"/health/may-stop":    200,

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
+	"github.com/understudy-mq/understudy/cmd/internal/site/declared"
 	"github.com/understudy-mq/understudy/cmd/internal/site/erasure"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover/driver"
 )
@@ -22,6 +24,8 @@ func newBackups(n *Node) *autobackup.Service {
 		BackedUp:     n.backedUp.Note,
 		Erased:       func() time.Time { return erasure.Requested(n.groups) },
 		Contested:    func() bool { return errors.Is(n.site.Failover().Refusal(), driver.ErrContested) },
+
+		DeclaredStore: func(to string) api.BackupStore { return declared.Store(&n.cfg, to) },
 	})
 }
 

@@ -13,7 +13,11 @@ import (
 // scrape gets a path from the metrics port, without credentials.
 func scrape(t *testing.T, n *node.Node, path string) string {
 	t.Helper()
-	a, err := http.Get("http://" + address(n, "http/prometheus") + path)
+	port := address(n, "http/prometheus")
+	if path != "/metrics" {
+		port = "guest:guest@" + address(n, "http")
+	}
+	a, err := http.Get("http://" + port + path)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -118,6 +118,7 @@ func withAllProtocols(c config.Config) config.Config {
 	c.STOMP = "127.0.0.1:0"
 	c.MQTT = "127.0.0.1:0"
 	c.Metrics = "127.0.0.1:0"
+	c.MetricsPerObject = true
 	return c
 }
 

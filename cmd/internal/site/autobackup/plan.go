@@ -15,11 +15,12 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // Internal parameters of the system group. The zero byte hides them from the API and from exports.
 const (
-	// PlanParameter holds the plan, including its S3 keys.
+	// PlanParameter holds the plan, including the S3 keys that the nodes' files do not have.
 	PlanParameter   = "\x00backup/plan"
 	recordParameter = "\x00backup/verified"
 )
@@ -70,12 +71,32 @@ func (p *plan) withoutSecrets() *api.BackupPlan {
 // Plan returns the stored plan, and reports whether it is in force.
 func (s *Service) Plan() (api.BackupPlan, bool) {
 	p := load[plan](s.o.Groups, PlanParameter)
+	p.S3 = s.withDeclaredKeys(p.To, p.S3)
 	return p.BackupPlan, p.Revision != "" && !p.Paused
 }
 
-// Secrets returns the stored S3 keys, so that a support bundle can remove them from errors.
+// withDeclaredKeys completes a stored plan's access from this node's file. Another store must not get those keys.
+func (s *Service) withDeclaredKeys(to string, store api.BackupStore) api.BackupStore {
+	if declared := s.o.DeclaredStore(to); store.AccessKey == "" && store.Endpoint == declared.Endpoint {
+		store.AccessKey, store.SecretKey = declared.AccessKey, declared.SecretKey
+	}
+	return store
+}
+
+// withoutDeclaredKeys returns a plan as it is stored. With the keys, any copy of the data would allow the deletion of all backups.
+func (s *Service) withoutDeclaredKeys(p api.BackupPlan) api.BackupPlan {
+	bare := p.S3
+	bare.AccessKey, bare.SecretKey = "", ""
+	if feature.DeclaredBackupKeys.In(s.o.Groups.Level(groups.System)) && s.withDeclaredKeys(p.To, bare) == p.S3 {
+		p.S3 = bare
+	}
+	return p
+}
+
+// Secrets returns the S3 keys, so that a support bundle can remove them from errors.
 func (s *Service) Secrets() []string {
-	keys := s.view.Load().plan.S3
+	p := s.view.Load().plan
+	keys := s.withDeclaredKeys(p.To, p.S3)
 	return []string{keys.AccessKey, keys.SecretKey}
 }
 

@@ -39,6 +39,10 @@ func (s *Service) open(ctx context.Context, to string, store api.BackupStore) (b
 			return nil, fmt.Errorf("%s is inside the data directory: choose a directory on another volume", to)
 		}
 	}
+	store = s.withDeclaredKeys(to, store)
+	if store.Endpoint != "" && store.AccessKey == "" { // the host's own credentials are not meant for that store
+		return nil, fmt.Errorf("this node has no keys for %s: check its backup-s3-credentials-file, or run understudy backup set", to)
+	}
 	return backup.PlaceOptions{
 		Host:         s.o.Host,
 		Logger:       s.o.Logger,

@@ -28,6 +28,9 @@ type Options struct {
 	Data         string // the node's data directory
 	InstanceRole bool   // the setting s3-instance-role
 
+	// DeclaredStore returns the access to a destination that the files of all nodes at all sites state, or the zero value.
+	DeclaredStore func(to string) api.BackupStore
+
 	// Contested reports whether another site may have the current data. Backups of this cluster would
 	// then displace better ones.
 	Contested func() bool
@@ -143,7 +146,7 @@ func (s *Service) Set(ctx context.Context, by string, p api.BackupPlan) (accepte
 	if accepted.Warnings, err = s.probeEverywhere(ctx, p); err != nil {
 		return accepted, err
 	}
-	if err := store(ctx, s.o.Groups, PlanParameter, encode(plan{BackupPlan: p, Revision: rand.Text(), Since: s.now()})); err != nil {
+	if err := store(ctx, s.o.Groups, PlanParameter, encode(plan{BackupPlan: s.withoutDeclaredKeys(p), Revision: rand.Text(), Since: s.now()})); err != nil {
 		return accepted, err
 	}
 	s.audit(ctx, by, "backup_set", strings.TrimSpace(p.To+" "+p.S3.Endpoint))

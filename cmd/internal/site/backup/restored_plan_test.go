@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"filippo.io/age"
+
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
@@ -69,5 +71,27 @@ func TestARestoredCopyFencesItsOriginalOnlyOnceItIsLive(t *testing.T) {
 		}
 		nodetest.Call(t, copied, http.MethodPost, "/api/go-live", "", http.StatusNoContent)
 		nodetest.Eventually(t, "the original is fenced", fenced)
+	})
+}
+
+func TestANewPlanKeepsTheRetentionAndTheEncryptionThatItDoesNotState(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, _ := source(t)
+		n := start(t, c)
+		key, err := age.GenerateX25519Identity()
+		if err != nil {
+			t.Fatal(err)
+		}
+		to, recipient := t.TempDir(), key.Recipient().String()
+		for _, x := range []struct {
+			fields    string
+			encrypted bool
+		}{{`"keep":90,"encrypt_to":["` + recipient + `"]`, true}, {`"every_seconds":3600`, true}, {`"unencrypted":true`, false}} {
+			nodetest.Call(t, n, http.MethodPut, "/api/backup", fmt.Sprintf(`{"to":%q,%s}`, to, x.fields), http.StatusOK)
+			_, status := nodetest.Ask(t, n, "/api/backup")
+			if !strings.Contains(status, `"keep":90`) || strings.Contains(status, recipient) != x.encrypted {
+				t.Errorf("after %s, the status is %s", x.fields, status)
+			}
+		}
 	})
 }

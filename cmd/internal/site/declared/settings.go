@@ -182,6 +182,14 @@ func (s *Service) recordRecipients(ctx context.Context) {
 	}
 }
 
+// Store returns the access to a destination that a declared deployment gives every node, or the zero value.
+func Store(cfg *config.Config, to string) (store api.BackupStore) {
+	if cfg.Sites != "" && to == cfg.BackupTo {
+		store, _ = storeOf(cfg, to) // the setting's problem reports an unreadable file
+	}
+	return store
+}
+
 // storeOf returns the settings for the S3 store of a place, with the contents of their files.
 func storeOf(cfg *config.Config, place string) (api.BackupStore, error) {
 	if !backup.InS3(place) {

@@ -3,6 +3,7 @@ package standby
 import (
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -20,6 +21,7 @@ func (s *Site) newFailover() *driver.Driver {
 		SinceCatchingUp: s.gate.SinceCatchingUp, StandbyReports: s.gate.StandbyReports,
 
 		Witness:  WitnessOptions(s.o.Host, &s.cfg),
+		After:    time.Duration(s.cfg.FailoverAfter * float64(time.Second)),
 		Founding: s.o.Founding, PeerStalled: s.o.PeerStalled,
 		Survey: s.surveyPromotion, AfterLoss: s.afterLoss,
 		Damaged:   func() bool { return s.health.Fitness().Incomplete != "" },

@@ -19,6 +19,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
 	"github.com/understudy-mq/understudy/internal/testing/pagecache"
 )
 
@@ -616,6 +617,28 @@ func TestANewDeclaredModeKeepsTheChosenSites(t *testing.T) {
 		n.Start()
 		n.awaitText(path, "degrade(60s)")
 		n.awaitText(path, `"sites"`)
+	})
+}
+
+func TestADeclaredDeploymentKeepsItsS3KeysOutOfItsData(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		d := startDescribed(w, 1, false)
+		n := d.Sites[0].Nodes[0]
+		n.awaitText(backupPath, `"state":"running"`)
+		stored := n.process.started.Load().Groups().Parameter(autobackup.PlanParameter)
+		if !strings.Contains(stored, d.store.plan.To) || strings.Contains(stored, storeSecret) {
+			w.Errorf("the stored plan is %s", stored)
+		}
+	})
+}
+
+func TestEnablingFailoverAgainKeepsItsTimeout(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		n := startDescribed(w, 1, true).Sites[0].Nodes[0]
+		n.awaitSubmit(http.MethodPost, "/api/link/failover/enable", `{"after_seconds":20}`)
+		n.awaitSubmit(http.MethodPost, "/api/link/failover/disable", "{}")
+		n.awaitSubmit(http.MethodPost, "/api/link/failover/enable", "{}")
+		n.awaitText("/api/link", `"after_seconds":20`)
 	})
 }
 

@@ -38,6 +38,8 @@ var rules = []rule{
 	{"plain-amqp", "`amqps` without the setting `amqp`", onNodes(leavesOut("amqp", "amqps"))},
 	{"auth-http-method", "without `auth-http-method`", onNodes(leavesOut("auth-http-method", "auth-http-user-path"))},
 	{"report-readers", "users without the tag `monitoring`", cannotSee("which users read reports")},
+	{"rabbitmq-backends", "without `auth_backends`", cannotSee("RabbitMQ's files")},
+	{"open-object-metrics", "scrapers of `/metrics/per-object`", cannotSee("your scrapers")},
 	{"chart-values", "a Helm release", cannotSee("your values")},
 	{"security-alerts", "alerts for the problems", cannotSee("your alerts")},
 	{"stored-rules", "returns to a default", cannotSee("your procedures")},

@@ -116,6 +116,7 @@ func (d *Driver) await(ctx context.Context, holds func(*failover.Site, *failover
 // settings, so that the standby never takes failover for off after a success.
 func (d *Driver) Enable(ctx context.Context, after time.Duration) error {
 	return d.command(ctx, func(ctx context.Context, s *failover.Site) error {
+		after = cmp.Or(after, s.State.Settings.After, d.o.After)
 		if err := d.mayEnable(ctx); err != nil {
 			return err
 		}

@@ -47,6 +47,8 @@ type Options struct {
 	// entry of a group that such a reader has.
 	Reader   func(cluster string) string
 	Position func(reader string, group uint64) uint64
+	// After is the timeout of the first Enable that names none.
+	After time.Duration
 	// StandbyReports reports whether the synchronous standby is in contact with this node.
 	StandbyReports func() bool
 	// SinceCatchingUp returns the time since such a reader last received a part of a backlog.
