@@ -75,6 +75,9 @@ type intake struct {
 	told   uint64
 	untold bool   // the last Expect frame could not be sent, and is repeated at the next tick
 	downAt uint64 // the tick at which the node's NodeDown was last proposed, or 0
+	// These are the times of the node's first and last report that it has not opened the group. A single one may be
+	// older than this incarnation.
+	absentSince, absentUntil time.Duration
 }
 
 // arrival is a batch that the leader has accepted from a node.
@@ -210,7 +213,8 @@ func (g *Group) tickLead() {
 		}
 		silent := id != g.env.self && g.env.mono()-max(g.env.heard(id), l.since) > 3*t
 		member := g.members.member(id) || (slices.Contains(g.env.cluster.Load().ids, id) && !slices.Contains(g.members.removed, id))
-		if !silent && member {
+		absent := n.absentUntil-n.absentSince > 3*t
+		if !silent && !absent && member {
 			continue
 		}
 		if n.downAt == 0 || g.ticks-n.downAt > uint64(g.env.opts.ElectionTicks) {
@@ -218,6 +222,8 @@ func (g *Group) tickLead() {
 			reason := "unreachable"
 			if !member {
 				reason = "no longer a member"
+			} else if absent {
+				reason = "it has restarted, and does not know this group"
 			}
 			g.logger.Warn("declaring a node down", "node", id, "reason", reason)
 			l.control = append(l.control, g.env.opts.Codec.NodeDown(id, n.incarnation)...)

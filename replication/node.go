@@ -392,7 +392,8 @@ func (n *Node) take(from uint64, f transport.Frame) error {
 	}
 	g := n.Group(f.Group &^ remoteFlag)
 	if g == nil {
-		return nil // still starting, or a group that only newer nodes have
+		n.reportAbsent(from, f)
+		return nil
 	}
 	if f.Group&remoteFlag != 0 {
 		return g.receiveRemote(from, f.Payload)

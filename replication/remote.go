@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 
@@ -32,6 +33,7 @@ const (
 	frameReminder
 	frameAskTestimony
 	frameTestimony
+	frameAbsent
 )
 
 func (g *Group) sendRemote(to uint64, urgent bool, payload []byte, rest ...[]byte) bool {
@@ -79,8 +81,27 @@ func (g *Group) receiveRemote(from uint64, payload []byte) error {
 		g.in.put(event{kind: eventCall, from: from, call: func(g *Group) { g.sendTestimony(from) }})
 	case frameTestimony:
 		return g.receiveTestimony(from, &r)
+	case frameAbsent:
+		g.in.put(event{kind: eventCall, from: from, call: func(g *Group) { g.noteAbsent(from) }})
 	}
 	return nil // from a newer version
+}
+
+// reportAbsent answers a frame for a group that this running node has not opened, as after the loss of its data. The leader
+// would otherwise take the node for alive, and its former process's sessions would keep their deliveries.
+func (n *Node) reportAbsent(to uint64, f transport.Frame) {
+	isReport := f.Group&remoteFlag != 0 && len(f.Payload) > 0 && f.Payload[0] == frameAbsent
+	if system := n.Group(n.opts.Groups[0]); system != nil && !isReport {
+		system.env.network.Send(to, transport.Frame{Kind: transport.Retained, Group: f.Group | remoteFlag, Payload: []byte{frameAbsent}})
+	}
+}
+
+func (g *Group) noteAbsent(node uint64) {
+	if g.lead != nil && g.lead.nodes[node] != nil {
+		n := g.lead.nodes[node]
+		n.absentUntil = g.env.mono()
+		n.absentSince = cmp.Or(n.absentSince, n.absentUntil)
+	}
 }
 
 // bulletin is a leader's description of its group, for a node that is not a voter.

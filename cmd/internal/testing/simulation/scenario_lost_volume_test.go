@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"testing"
 	"time"
@@ -246,5 +247,29 @@ func TestAGroupThatIsAddedJustAfterVolumesWereReplacedServes(t *testing.T) {
 				w.Errorf("%s reports a loss in the new group: %+v", n.Name, d)
 			}
 		}
+	})
+}
+
+// While a member is away, an emptied node cannot rejoin the system group, and so does not learn of the groups that a rule has added.
+func TestAnEmptiedNodeThatCannotRejoinKeepsNoDeliveries(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		s := startSiteOfGroups(w, 5, 1)
+		vhost := addVhost(w, "ruled", placementRule{Replicas: 5}, api.NewVhost{})
+		lost, away, other := s.Nodes[1], s.Nodes[2], s.Nodes[0]
+		w.Await("all nodes have the vhost", func() error {
+			if voters := mustGet[[]api.Group](other, "/api/groups")[vhost.Group].Voters; len(voters) < len(s.Nodes) {
+				return fmt.Errorf("its voters are %v", voters)
+			}
+			return nil
+		})
+		c := lost.openClient(vhost.Name)
+		c.declare("classic", "q")
+		c.store("q", "job")
+		nextFrom(w, "the delivery", c.subscribe("q", false))
+		away.Kill()
+		lost.Kill()
+		emptiedVolume(lost, nil)()
+		lost.Start()
+		other.awaitText("/api/queues/ruled/q", `"messages_ready":1`)
 	})
 }
