@@ -17,10 +17,12 @@ type clientVisit struct {
 	random   *rand.Rand
 	watchdog *time.Timer    // closes the socket
 	readers  sync.WaitGroup // end once the socket is closed
+	admitted bool           // the client has logged in
 }
 
 // startVisits runs a client, whose socket is closed when it returns. After a failure it tries the next node,
-// and after errKilled the same one.
+// and after errKilled the same one. It stays at a site that has admitted it, because two clients that wait at each
+// node of a standby might never be connected at the same time.
 func startVisits(w *World, name string, client func(context.Context, *clientVisit) error) (stop func()) {
 	nodes, random := w.Nodes(), w.Random(name)
 	return runUntilStopped(w, func(ctx context.Context) {
@@ -36,6 +38,9 @@ func startVisits(w *World, name string, client func(context.Context, *clientVisi
 			} else if err == nil {
 				time.Sleep(Between(random, 0, time.Second))
 				i += random.IntN(len(nodes))
+			}
+			for v.admitted && nodes[(i+1)%len(nodes)].Site != v.node.Site {
+				i++
 			}
 			time.Sleep(250 * time.Millisecond)
 		}

@@ -73,6 +73,7 @@ func (a *application) start(c *carelessClient, use func(*carelessLink) error) (s
 			return err
 		}
 		c.hasConnected.Store(true)
+		v.admitted = true
 		link.noteProgress()
 		began := a.world.elapsed()
 		err := use(link)
