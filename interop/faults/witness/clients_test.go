@@ -17,6 +17,7 @@ import (
 
 	"github.com/understudy-mq/understudy/interop/internal/harness"
 	"github.com/understudy-mq/understudy/interop/internal/programs"
+	"github.com/understudy-mq/understudy/interop/upgrade"
 )
 
 // Each library has a program "worker NAME SECONDS". Its whole configuration is AMQP_URLS, NAME as
@@ -36,6 +37,7 @@ const (
 
 // TestTheClientLibrariesInstall also runs before the long tests, whose namespace has no network.
 func TestTheClientLibrariesInstall(t *testing.T) {
+	upgrade.Previous(t).Binary(t)
 	programs.Pika(t)
 	programs.Maven(t, clientsDirectory+"java/programs/pom.xml")
 	programs.Maven(t, clientsDirectory+"javav10/programs/pom.xml")
