@@ -27,7 +27,7 @@ type Attach struct {
 	Connection string        // display name: "peer -> local"
 	Properties message.Table // the client's properties, which may name a session (Request)
 	ClientID   string        // container-id of AMQP 1.0, "" for AMQP 0-9-1
-	// Own marks the broker's own session, which has no permission checks, counts or limits.
+	// Own marks the broker's own session, which has no permission checks, and no limits of its user.
 	Own bool
 	// Part requests a named session for a part of a connection, regardless of properties and
 	// policies. It counts towards the vhost's connection limit, but not the user's. An exact part

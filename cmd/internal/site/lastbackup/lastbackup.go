@@ -48,11 +48,9 @@ func Open(set *groups.Set, dir *datadir.Dir, log *slog.Logger) *Time {
 }
 
 // savedRecord is the time of the last backup, as saved on disk and as returned to another node.
-// Earlier releases ignore a response without Want.
 type savedRecord struct {
-	Want       string `json:"want"`
-	Until      int64  `json:"until"`
-	Unfinished int64  `json:"unfinished,omitempty"`
+	Until      int64 `json:"until"`
+	Unfinished int64 `json:"unfinished,omitempty"`
 }
 
 // backupRecord is the request that sends the time of the last backup to another node.
@@ -106,7 +104,7 @@ func (l *Time) exchange(theirs backupRecord) savedRecord {
 }
 
 func (l *Time) record() savedRecord {
-	return savedRecord{lastBackupMethod.Name, l.until.Load(), l.unfinished.Load()}
+	return savedRecord{l.until.Load(), l.unfinished.Load()}
 }
 
 // load reads the saved time of the last backup. A damaged file does not stop the node.
