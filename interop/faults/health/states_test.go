@@ -91,8 +91,8 @@ func primaryDead(t *testing.T, r *rig) (expectation, func()) {
 
 func applyStalled(t *testing.T, r *rig) (expectation, func()) {
 	victim := r.primary.Node(2)
-	repair := setFault(t, victim, "stall", "a-slow-queue")
-	must(t, r.primary.Node(1).Put(t.Context(), "/api/queues/%2F/a-slow-queue", `{"durable":true}`))
+	repair := setFault(t, victim, "stall", "a slow command") // a queue's name would stall the system group too, by its audit record
+	must(t, r.primary.Node(1).Put(t.Context(), "/api/queues/%2F/slow", `{"durable":true,"arguments":{"note":"a slow command"}}`))
 	return inPrimary(want{problem: "group-stalled", says: "stalled on understudy@2", down: []*harness.Node{victim}}), repair
 }
 
@@ -107,5 +107,6 @@ func standbyGone(t *testing.T, r *rig) (expectation, func()) {
 	if r.prometheus != nil {
 		r.prometheus.scrape(t, r)
 	}
-	return sides(want{problem: "standby-absent", says: "standby forget " + s.Replication[0].Name}, want{}), func() { run(t, forget...) }
+	absent := want{problem: "standby-absent", says: "standby forget --force " + s.Replication[0].Name}
+	return sides(absent, want{}), func() { run(t, append(forget, "--force")...) }
 }

@@ -119,6 +119,7 @@ func TestThreeSitesLoseNothingInTenSwitchoversAndFiveFailovers(t *testing.T) {
 
 func TestThreeSitesRecoverTheMessagesThatOnlyTheFarOneHas(t *testing.T) {
 	primary, near, far := nearAndFar(t, 1)
+	primary.must(first, "standby", "mode", "async")
 	awaitMessages := func(s namedSite, vhost string, want int) {
 		harness.Eventually(t, func(ctx context.Context) error {
 			var queue struct{ Messages int }
