@@ -44,7 +44,7 @@ func TestEnablingFailoverTakesNoRecordFromAnotherPair(t *testing.T) {
 		"on active sighted":                "on",
 		"was-on active":                    "wrote(6 cluster) on",
 		"on paused active":                 "wrote(6 cluster) on",
-		"on after=9s active":               "wrote(6 cluster) on",
+		"on after=9s active":               "on",
 		"on polled active":                 "wrote(6 cluster) on",
 		"on active pair=q":                 "wrote(6 cluster) on",
 		"on active sighted seq=2":          "wrote(6 cluster) on",
@@ -65,6 +65,10 @@ func TestEnablingFailoverTakesNoRecordFromAnotherPair(t *testing.T) {
 			return "the cluster has not stored its new record"
 		}
 		return r.outcome(err)
+	})
+	check(t, facts.Table{"on after=9s active": "wrote(6 cluster) on"}, func(r *rig) string {
+		defer r.playStandby(&r.scratch, true)()
+		return r.outcome(r.Enable(r.ctx, 5*time.Second))
 	})
 }
 
