@@ -7,6 +7,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/panics"
 )
 
 // countTimeout bounds the wait for the number of a queue's messages, which another node may have to supply.
@@ -54,6 +55,7 @@ func (g *group) holdsRemoval(s *Session, e *Event) bool {
 }
 
 func (g *group) releaseRemoval(s *Session) {
+	defer panics.Recover(g.o.Logger, panics.Task, nil)
 	ctx, cancel := context.WithTimeout(context.Background(), recordTimeout)
 	defer cancel()
 	err := g.o.AwaitRecords(ctx, g.id, s.vhost)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/topic"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -43,7 +44,10 @@ func (s *Session) Subscribed(x *entry.Subscription) {
 	s.topics.mu.Unlock()
 	// The search after a change of permissions misses a subscription that is on its way through the log.
 	if text := s.access.StillPermits(auth.Read, from.exchange, from.key); text != "" {
-		go s.group.whileAttached(s, func() { s.group.expel(s, &Error{Code: core.CodeAccessRefused, Text: text}) })
+		go func() {
+			defer panics.Recover(s.group.o.Logger, panics.Connection, nil)
+			s.group.whileAttached(s, func() { s.group.expel(s, &Error{Code: core.CodeAccessRefused, Text: text}) })
+		}()
 	}
 }
 

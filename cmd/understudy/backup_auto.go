@@ -40,7 +40,9 @@ func backupSetCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		request := map[string]any{"to": plan.To, "s3": plan.S3, "encrypt_to": recipients.PublicKeys(), "unencrypted": encryption.unencrypted}
+		request := map[string]any{
+			"to": plan.To, "s3": plan.S3, "encrypt_to": recipients.PublicKeys(), "unencrypted": encryption.unencrypted,
+		}
 		ifGiven := func(flag, field string, value any) {
 			if cmd.Flags().Changed(flag) {
 				request[field] = value

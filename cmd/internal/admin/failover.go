@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -132,6 +133,7 @@ func (h *Handler) awaitReplication(r *http.Request) error {
 	defer cancel()
 	if exempt {
 		go func() {
+			defer panics.Recover(h.o.Logger, panics.Task, nil)
 			defer cancel()
 			for task.Sleep(ctx, absenceInterval) && h.o.Failover.StandbyReports() {
 			}

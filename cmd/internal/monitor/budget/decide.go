@@ -70,13 +70,13 @@ func ofMajority(voters []Room) Room {
 // without room counts only if all are such, or its alarm would block the small vhosts of the others.
 func ofSmallVhosts(groups []Room) Room {
 	someHasRoom := slices.ContainsFunc(groups, func(r Room) bool { return r.Disk > 0 })
-	least := ample
+	room := ample
 	for _, r := range groups {
 		if r.Disk > 0 || !someHasRoom {
-			least = least.within(r)
+			room = room.within(r)
 		}
 	}
-	return least
+	return room
 }
 
 // use is a vhost's measurement, with the sums of its fragments.

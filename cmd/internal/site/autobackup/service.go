@@ -146,7 +146,8 @@ func (s *Service) Set(ctx context.Context, by string, p api.BackupPlan) (accepte
 	if accepted.Warnings, err = s.probeEverywhere(ctx, p); err != nil {
 		return accepted, err
 	}
-	if err := store(ctx, s.o.Groups, PlanParameter, encode(plan{BackupPlan: s.withoutDeclaredKeys(p), Revision: rand.Text(), Since: s.now()})); err != nil {
+	stored := plan{BackupPlan: s.withoutDeclaredKeys(p), Revision: rand.Text(), Since: s.now()}
+	if err := store(ctx, s.o.Groups, PlanParameter, encode(stored)); err != nil {
 		return accepted, err
 	}
 	s.audit(ctx, by, "backup_set", strings.TrimSpace(p.To+" "+p.S3.Endpoint))
