@@ -78,7 +78,7 @@ func TestANewPlanKeepsTheRetentionAndTheEncryptionThatItDoesNotState(t *testing.
 	nodetest.Simulate(t, func(t *testing.T) {
 		c, _ := source(t)
 		n := start(t, c)
-		key, err := age.GenerateX25519Identity()
+		key, err := age.GenerateHybridIdentity()
 		if err != nil {
 			t.Fatal(err)
 		}
