@@ -64,7 +64,7 @@ func (h *Handler) setBackup(w http.ResponseWriter, r *http.Request) {
 	if !decodeStrictly(w, r, &plan) {
 		return
 	}
-	if len(plan.EncryptTo) == 0 && !plan.Unencrypted {
+	if plan.EncryptTo == nil && !plan.Unencrypted {
 		plan.EncryptTo = encryption.EncryptTo
 	}
 	accepted, err := h.o.Backups.Set(r.Context(), caller(r).Name, plan)
