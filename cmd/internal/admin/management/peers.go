@@ -14,6 +14,7 @@ var (
 	connectionsMethod = peer.Method[connectionsRequest, []api.Connection]{Name: "connections"}
 	attemptsMethod    = peer.Method[peer.None, []api.LoginAttempts]{Name: "attempts"}
 	usersMethod       = peer.Method[peer.None, map[string]int]{Name: "users"}
+	problemsMethod    = peer.Method[peer.None, []api.Problem]{Name: "problems"}
 	healthMethod      = peer.Method[peer.None, *health.Report]{Name: "health"}
 	shovelsMethod     = peer.Method[peer.None, []api.Shovel]{Name: "shovels"}
 	linksMethod       = peer.Method[peer.None, []api.FederationLink]{Name: "federation-links"}
@@ -34,6 +35,7 @@ func (c *Cluster) servePeers(r *peer.Router) {
 	connectionsMethod.Serve(r, c.ownConnections)
 	attemptsMethod.Serve(r, withoutRequest(c.o.Logins.Attempts))
 	usersMethod.Serve(r, withoutRequest(c.clients.Users))
+	problemsMethod.Serve(r, func(peer.None) []api.Problem { return nil }) // no supported peer asks
 	healthMethod.Serve(r, withoutRequest(c.Health.ownReport))
 	shovelsMethod.Serve(r, withoutRequest(c.ownShovels))
 	linksMethod.Serve(r, withoutRequest(c.ownFederationLinks))
