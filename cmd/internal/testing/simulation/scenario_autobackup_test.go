@@ -119,7 +119,7 @@ func TestAWrongBackupDestinationIsRefusedAndChangesNothing(t *testing.T) {
 		refuse(`{"s3":{"ca":"text"}}`, "PEM certificate")
 		refuse(`{"keep":-1}`, "--keep")
 		refuse(`{"every_seconds":1}`, "between 10m and 366d")
-		refuse(`{"encrypt_to":[]}`, "would be unencrypted")
+		n.mustRefuse(http.MethodPut, backupPath, `{"to":"/local","encrypt_to":[]}`, "would be unencrypted") // a plan omits an empty list
 		refuse(`{"encrypt_to":["`+private+`"]}`, "a private key was given")
 		refuse(`{"encrypt_to":["/missing"]}`, "not an age public key")
 		for _, method := range []string{http.MethodPut, http.MethodGet, http.MethodPost} { // POST deletes
