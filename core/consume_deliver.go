@@ -3,6 +3,7 @@ package core
 import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // wait schedules a queue to be served at the end of the command, if it has ready messages and
@@ -145,6 +146,11 @@ func (m *Machine) applyGet(x *entry.Get) {
 	if tag := h.reget(q); tag != 0 && !x.NoAck && !m.pausesGet(h.session, q) {
 		m.sendAgain(h, tag)
 		m.got(h, q, tag, &h.flight.Get(tag).Ref, false)
+		return
+	}
+	if q.set.Quorum && q.Active != 0 && m.has(feature.OrderedGets) { // the message would overtake those of the active consumer
+		m.refuse(h, entry.KindGet, CodeResourceLocked, "cannot obtain access to locked "+q.vhost.named("queue", q.Name)+
+			". basic.get operations are not supported by quorum queues with single active consumer")
 		return
 	}
 	some := !m.pausesGet(h.session, q) && !q.Paused && m.hasMessageFor(h, q)

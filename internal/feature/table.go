@@ -439,6 +439,10 @@ const (
 	// Before: the members of a shared subscription take turns, whatever the size of a message.
 	// After: a member is passed over if the message exceeds its limit, and another's limit is higher.
 	FittingMembers Gate = 8
+
+	// Before: a get takes a message past a quorum queue's single active consumer.
+	// After: it is refused while a consumer is active.
+	OrderedGets Gate = 8
 )
 
 // The changes of feature level 8 that concern users.

@@ -29,6 +29,7 @@ var rules = []rule{
 	{"republishing", "scripts that republish", cannotSee("your scripts")},
 	{"client-commands", "scripts that run `understudy ctl`", cannotSee("your scripts")},
 	{"quoted-logins", "a password for S3 or etcd", cannotSee("the nodes' files")},
+	{"single-active-gets", "beside its single active consumer", cannotSee("which programs get messages")},
 	{"auto-ack-repeats", "auto-ack consumers", cannotSee("what your consumers do with a repeat")},
 	{"unbounded-queues", "queues that nobody deletes", cannotSee("which queues your applications delete")},
 	{"definitions-keys", "definitions files with misspelt keys", cannotSee("your files")},
