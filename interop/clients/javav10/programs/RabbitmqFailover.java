@@ -1,6 +1,7 @@
 import com.rabbitmq.client.amqp.AmqpException;
 import com.rabbitmq.client.amqp.BackOffDelayPolicy;
 import com.rabbitmq.client.amqp.Connection;
+import com.rabbitmq.client.amqp.ConnectionBuilder;
 import com.rabbitmq.client.amqp.Publisher;
 import com.rabbitmq.client.amqp.Resource;
 import com.rabbitmq.client.amqp.impl.AmqpEnvironmentBuilder;
@@ -24,12 +25,13 @@ final class RabbitmqFailover {
     }
 
     private void run(int count) throws Exception {
-        var connection = new AmqpEnvironmentBuilder().build().connectionBuilder().uris(Broker.addresses().stream().map(URI::toString).toArray(String[]::new))
+        var builder = new AmqpEnvironmentBuilder().build().connectionBuilder().uris(Broker.addresses().stream().map(URI::toString).toArray(String[]::new))
             .listeners(context -> {
                 if (context.previousState() == Resource.State.RECOVERING && context.currentState() == Resource.State.OPEN) {
                     System.out.println("reconnected");
                 }
-            }).recovery().backOffDelayPolicy(BackOffDelayPolicy.fixed(Duration.ofMillis(200))).connectionBuilder().build();
+            }).recovery().backOffDelayPolicy(BackOffDelayPolicy.fixed(Duration.ofMillis(200))).connectionBuilder();
+        var connection = connect(builder);
         connection.management().queue("failover.q").declare();
         var all = new CountDownLatch(count);
         consume(connection, all);
@@ -45,6 +47,17 @@ final class RabbitmqFailover {
         }
         all.await();
         System.out.println("done");
+    }
+
+    /** The first connection goes to one random address, which may be a standby's. Only the recovery tries again by itself. */
+    private static Connection connect(ConnectionBuilder builder) throws InterruptedException {
+        while (true) {
+            try {
+                return builder.build();
+            } catch (AmqpException.AmqpConnectionException e) {
+                Thread.sleep(200);
+            }
+        }
     }
 
     private void publish(Publisher publisher, int n, boolean again) throws InterruptedException {
