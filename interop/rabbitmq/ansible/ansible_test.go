@@ -18,9 +18,9 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// python returns the interpreter that has Ansible with community.rabbitmq 1.6.0.
+// python returns the interpreter that has Ansible with community.rabbitmq 1.7.0.
 func python(t *testing.T) string {
-	return programs.Python(t, "ansible-12.3.0", "--no-compile", "ansible==12.3.0", "requests==2.32.5")("").Path
+	return programs.Python(t, "ansible-15.1.0", "--no-compile", "ansible==15.1.0", "requests==2.34.2")("").Path
 }
 
 var recap = regexp.MustCompile(`ok=\d+ +changed=\d+`)
