@@ -13,7 +13,9 @@ import (
 
 // Missing returns the replicas that this node should have as a voter, and that are not complete.
 func Missing(set *groups.Set) (list []api.IncompleteReplica) {
-	for _, s := range set.Statuses() {
+	last := uint64(set.TryCount())
+	statuses := set.Statuses()
+	for _, s := range statuses {
 		if len(s.Voters) > 0 && !slices.Contains(slices.Concat(s.Voters, s.OutgoingVoters), set.Self()) {
 			continue
 		}
@@ -24,6 +26,10 @@ func Missing(set *groups.Set) (list []api.IncompleteReplica) {
 		if reason != "" {
 			list = append(list, api.IncompleteReplica{Group: s.Group, Reason: reason, Blocked: s.Durability.Obstacle != ""})
 		}
+	}
+	// An emptied node learns of added groups from the system group. Their other voters would count on it before it opens them.
+	for id := uint64(len(statuses)); id <= last; id++ {
+		list = append(list, api.IncompleteReplica{Group: id, Reason: "it is not open yet"})
 	}
 	return list
 }
@@ -47,7 +53,7 @@ func MissingOrDamaged(set *groups.Set, found *damage.Registry) []api.IncompleteR
 // should have.
 func HasState(set *groups.Set, group uint64) bool {
 	s := set.Status(group)
-	return !s.Remote && missingEntries(set, s) == ""
+	return set.Replica(group) != nil && !s.Remote && missingEntries(set, s) == ""
 }
 
 func missingEntries(set *groups.Set, s replication.Status) string {

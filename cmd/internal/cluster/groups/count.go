@@ -27,3 +27,10 @@ func (s *Set) Count() int {
 	s.View(System, func(m *core.View) { n = Recorded(m, n) })
 	return n
 }
+
+// TryCount is Count for monitoring. It returns only the open groups while the system group is stuck.
+func (s *Set) TryCount() int {
+	n := len(s.Data())
+	s.TryView(System, func(m *core.View) { n = Recorded(m, n) })
+	return n
+}

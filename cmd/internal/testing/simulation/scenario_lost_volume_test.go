@@ -4,8 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
+	"syscall"
 	"testing"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
@@ -251,6 +255,33 @@ func TestAGroupThatIsAddedJustAfterVolumesWereReplacedServes(t *testing.T) {
 }
 
 // While a member is away, an emptied node cannot rejoin the system group, and so does not learn of the groups that a rule has added.
+func TestNoCheckCountsAnEmptiedNodeBeforeItHasOpenedAnAddedGroup(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		s := startSiteOfGroups(w, 3, 1)
+		s.Nodes[0].mustSubmit(http.MethodPost, "/api/groups", `{"total":2}`)
+		s.Nodes[0].storeWork(3)
+		emptied := s.Nodes[1]
+		emptied.restartEmpty()
+		emptied.disk.FailWith(func(op errorfs.Op) error { // the node records a group in this file before it opens the group
+			if op.Kind != errorfs.OpCreate || !strings.Contains(op.Path, datadir.IdentityFile) {
+				return nil
+			}
+			if n := emptied.process.started.Load(); n != nil && n.Groups().TryCount() > len(n.Groups().Data()) {
+				return syscall.EMFILE
+			}
+			return nil
+		})
+		time.Sleep(10 * time.Second)
+		const reason = "it is not open yet"
+		if err := errors.Join(s.Nodes[0].shows("/health/may-stop", false, reason), emptied.shows("/health/ready", false, reason)); err != nil {
+			w.Errorf("%v", err)
+		}
+		emptied.disk.FailWith(nil)
+		w.AwaitReady()
+		s.Nodes[0].awaitText("/health/may-stop", "ok")
+	})
+}
+
 func TestAnEmptiedNodeThatCannotRejoinKeepsNoDeliveries(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		s := startSiteOfGroups(w, 5, 1)
