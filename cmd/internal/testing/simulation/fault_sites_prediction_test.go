@@ -225,7 +225,9 @@ func StopNodeOfPairThatMayStop(w *World, random *rand.Rand) (end func()) {
 	return harmNode(w, random, func(n *Node) func() {
 		var health api.Health
 		err := w.Operator.Get(n, "/health/may-stop", &health)
-		if err != nil || (health.Reason == "single node cluster" && slices.Contains(primaryNodes(w), n)) {
+		// A site's only node always passes the check, or it could never restart.
+		clientsNeedSite := w.manual.Load() || slices.Contains(primaryNodes(w), n)
+		if err != nil || (health.Reason == "single node cluster" && clientsNeedSite) {
 			w.Eventf("%s is not stopped: %s (error: %v)", n.Name, health.Reason, err)
 			return nothing
 		}
