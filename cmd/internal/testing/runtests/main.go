@@ -37,7 +37,9 @@ func run(args []string) error {
 	}
 	var dirs []string
 	for _, name := range args[divider+1:] {
-		dirs = append(dirs, dirOf(name))
+		if dir := dirOf(name); len(existing[dir]) > 0 { // Go would compile a package without tests, and all its dependencies
+			dirs = append(dirs, dir)
+		}
 	}
 	selections, err := r.selections(args[0], dirs)
 	for _, selected := range selections {

@@ -76,6 +76,9 @@ var essential = []string{
 	`^interop/clients/goamqp TestDurableMessagesOutliveKill9AndServeBothVersions$`,
 }
 
+// limitsTest is in an essential package because it needs that package's clients. It checks the manual's table of limits.
+const limitsTest = "cmd/internal/testing/sidecartest TestAClientSeesEachLimitAsTheManualSays"
+
 func TestTheTiersDivideTheModulesTests(t *testing.T) {
 	t.Chdir("../../../..")
 	existing, err := readInventory()
@@ -88,6 +91,7 @@ func TestTheTiersDivideTheModulesTests(t *testing.T) {
 	if all := selected(t, restText, existing, tierAll); !slices.Equal(both, all) {
 		t.Errorf("the tiers have %d and %d tests, but the module has %d", len(short), len(others), len(all))
 	}
+	others = slices.DeleteFunc(others, func(test string) bool { return test == limitsTest })
 	for _, pattern := range essential {
 		matches := regexp.MustCompile(pattern).MatchString
 		if !slices.ContainsFunc(short, matches) || slices.ContainsFunc(others, matches) {
