@@ -170,7 +170,7 @@ func (n *Node) open() error {
 }
 
 func (n *Node) openGroups(e *env, logOf func(uint64) GroupLog) error {
-	n.loadReached()
+	n.reached.load(n.opts.FS, n.opts.Dir, n.opts.ClusterID())
 	var groups []*Group
 	for _, id := range n.opts.Groups {
 		// Once the system group has entries, a group without data was added later or has moved.

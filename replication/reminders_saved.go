@@ -92,24 +92,58 @@ func (r *reached) takeChanges(cluster string) []byte {
 func CopyPeerPositions(fs vfs.FS, from, to string) error {
 	text, err := durable.Read(fs, fs.PathJoin(from, reachedFile), reachedBytesMax)
 	if err != nil {
-		return nil //nolint:nilerr // the file is missing or damaged, which loadReached also ignores
+		return nil //nolint:nilerr // the file is missing or damaged, which load also ignores
 	}
 	return durable.Replace(fs, fs.PathJoin(to, reachedFile), text)
 }
 
 func (n *Node) reachedPath() string { return n.opts.FS.PathJoin(n.opts.Dir, reachedFile) }
 
-// loadReached ignores a file that is missing, damaged or of another cluster. The next save replaces it.
-func (n *Node) loadReached() {
-	text, err := durable.Read(n.opts.FS, n.reachedPath(), reachedBytesMax)
-	r := reader{b: text}
-	sum := r.uvarint()
-	if err != nil || sum != uint64(crc32.ChecksumIEEE(r.b)) || string(r.bytes()) != n.opts.ClusterID() {
+// load ignores a file that is missing, damaged or of another cluster. The next save replaces it.
+func (r *reached) load(fs vfs.FS, dir, cluster string) {
+	text, err := durable.Read(fs, fs.PathJoin(dir, reachedFile), reachedBytesMax)
+	in := reader{b: text}
+	sum := in.uvarint()
+	if err != nil || sum != uint64(crc32.ChecksumIEEE(in.b)) || string(in.bytes()) != cluster {
 		return
 	}
-	for len(r.b) > 0 {
-		n.reached.raise(r.uvarint(), r.uvarint(), logEnd{r.uvarint(), r.uvarint()})
+	for len(in.b) > 0 {
+		r.raise(in.uvarint(), in.uvarint(), logEnd{in.uvarint(), in.uvarint()})
 	}
+}
+
+// Committed names an entry that a voter has applied.
+type Committed struct {
+	Term  uint64 `json:"term"`
+	Index uint64 `json:"index"`
+}
+
+// KnownCommitted returns, by group, the latest entry that the other voters have announced to a stopped node.
+func KnownCommitted(fs vfs.FS, dir, cluster string) map[uint64]Committed {
+	var r reached
+	r.load(fs, dir, cluster)
+	known := map[uint64]Committed{}
+	for group, nodes := range r.groups {
+		for _, end := range nodes {
+			if end.index > known[group].Index {
+				known[group] = Committed{end.term, end.index}
+			}
+		}
+	}
+	return known
+}
+
+// Lacks reports whether a group's log lacks an entry that a stopped peer knows to be committed. A truncated entry
+// counts as present. If the log has continued without the entry, the peer is among the Faults until it runs again.
+func (n *Node) Lacks(g *Group, peer uint64, c Committed) bool {
+	last, _ := g.log.LastIndex()
+	lastTerm, _ := g.log.Term(last)
+	term, err := g.log.Term(c.Index)
+	lacks := last < c.Index || (err == nil && term != c.Term)
+	if lacks && lastTerm > c.Term {
+		n.faults.notePeer(peer, FaultDiverged)
+	}
+	return lacks || n.faults.peer(peer) == FaultDiverged
 }
 
 func (n *Node) saveReached() {

@@ -124,7 +124,7 @@ func (r *replica) setNode(word string, v facts.Value) bool {
 	case "reload": // as a restart does
 		r.n.faults.mine = Fault{}
 		r.n.reached.groups = nil
-		r.n.loadReached()
+		r.n.reached.load(r.n.opts.FS, r.n.opts.Dir, r.n.opts.ClusterID())
 		r.must(r.n.loadFault())
 	case "clock-unknown":
 		r.clock.live = false

@@ -87,9 +87,13 @@ func (d *damagedStart) explain(err error) error {
 }
 
 func (d *damagedStart) remedies() string {
-	return "Put back any missing files. If other nodes have all its data, start this one with an empty data directory. " +
-		"Otherwise restore a backup, or keep everything that is intact: understudy recover --data " +
-		safetext.ShellWord(d.o.Config.Data) + " --force-new-cluster"
+	const first = "Put back any missing files. If other nodes have all its data, start this one with an empty data directory. "
+	command := "understudy recover --data " + safetext.ShellWord(d.o.Config.Data)
+	if intact := d.o.evidence.IntactNode(); intact != 0 { // a recovery here could lose messages that the other node has
+		return fmt.Sprintf("%sIf the quorum is lost for good, recover the node that keeps the most. Node %d reports no damage; "+
+			"compare it with this one: %s --dry-run", first, intact, command)
+	}
+	return first + "Otherwise restore a backup, or keep everything that is intact: " + command + " --force-new-cluster"
 }
 
 // await returns nil when the next attempt is due.
@@ -116,7 +120,7 @@ func (d *damagedStart) await(ctx context.Context, cause error) (err error) {
 	if err != nil {
 		return err
 	}
-	others, err := scrub.Inquire(dir.Identity(), port)
+	others, err := scrub.Inquire(dir, port)
 	if err != nil {
 		return explainPeerPort(err)
 	}

@@ -29,6 +29,7 @@ type groupCondition struct {
 	Learners []uint64 `json:"learners,omitempty"`
 	HasLog   bool     `json:"has_log,omitempty"` // the replica runs, and has every entry that it has acknowledged
 	Gaps     bool     `json:"gaps,omitempty"`    // it lacks messages of a stream
+	Older    bool     `json:"older,omitempty"`   // it lacks a committed entry that the asking node knows of
 	Commit   uint64   `json:"commit,omitempty"`
 }
 
@@ -71,6 +72,20 @@ type Evidence struct {
 // OnlyAnotherClusterCalls reports whether no member has answered, and another cluster counts this node as its
 // member. That happens if the site has rejoined without this node.
 func (e Evidence) OnlyAnotherClusterCalls() bool { return e.foreign && len(e.answers) == 0 }
+
+// IntactNode returns a node that has reported complete, undamaged and current replicas, or 0.
+func (e Evidence) IntactNode() uint64 {
+	older := func(g groupCondition) bool { return g.Older }
+	for _, id := range slices.Sorted(maps.Keys(e.answers)) {
+		c := e.answers[id]
+		groups := slices.Collect(maps.Values(c.Groups))
+		hasLog := slices.ContainsFunc(groups, func(g groupCondition) bool { return g.HasLog && len(g.Voters) > 0 })
+		if hasLog && !c.Incomplete && !c.Damaged && !slices.ContainsFunc(groups, older) {
+			return id
+		}
+	}
+	return 0
+}
 
 // Allows is the guard before a node gives up any of its data. It returns nil if the other nodes have that data of
 // each group, and otherwise the reason to wait.
@@ -168,7 +183,7 @@ func unsoundNode(id uint64) error {
 }
 
 // hasCompleteCopy reports whether one of the holders is intact, has all messages of streams, and needs no entry
-// from a damaged holder, which may be unable to read it.
+// from a damaged holder, which may be unable to read it. Older volumes that form a majority look intact to each other.
 func hasCompleteCopy(holders []condition, group uint64) bool {
 	var needed uint64
 	for _, c := range holders {
@@ -177,7 +192,8 @@ func hasCompleteCopy(holders []condition, group uint64) bool {
 		}
 	}
 	return slices.ContainsFunc(holders, func(c condition) bool {
-		return !c.Damaged && !c.Groups[group].Gaps && c.Groups[group].Commit >= needed
+		g := c.Groups[group]
+		return !c.Damaged && !g.Gaps && !g.Older && g.Commit >= needed
 	})
 }
 

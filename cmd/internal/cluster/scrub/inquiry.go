@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
@@ -22,24 +23,36 @@ const askTimeout = 3 * time.Second
 type question struct {
 	Cluster string `json:"condition_in"`
 	Node    uint64 `json:"condition_of"`
+
+	From      uint64                           `json:"from,omitempty"`
+	Committed map[uint64]replication.Committed `json:"committed,omitempty"` // by group
 }
 
 // Answer responds to the question of an Inquirer. It returns nil for any other inquiry.
 func (s *Service) Answer(text []byte) []byte {
 	var q question
-	if !s.opened.Load() || json.Unmarshal(text, &q) != nil || q != (question{s.o.Dir.Identity().ClusterID, s.o.Groups.Self()}) {
+	if !s.opened.Load() || json.Unmarshal(text, &q) != nil || q.Cluster != s.o.Dir.Identity().ClusterID || q.Node != s.o.Groups.Self() {
 		return nil
 	}
-	text, _ = json.Marshal(s.condition()) // the type has nothing that can fail
+	c := s.condition()
+	for id, entry := range q.Committed {
+		// The class confirmed may lose committed entries, and the node that asks would then wait for ever.
+		if g := c.Groups[id]; g.HasLog && !s.o.Groups.Status(id).Durability.Confirmed {
+			g.Older = s.o.Groups.Node().Lacks(s.o.Groups.Replica(id).Raft(), q.From, entry)
+			c.Groups[id] = g
+		}
+	}
+	text, _ = json.Marshal(c) // the type has nothing that can fail
 	return text
 }
 
 // Inquirer gathers evidence for a node that cannot start. That node may be unable to read the members' addresses,
 // so it asks those that dial its peer port.
 type Inquirer struct {
-	self uint64
-	log  *slog.Logger
-	port *transport.Transport
+	self      uint64
+	committed map[uint64]replication.Committed
+	log       *slog.Logger
+	port      *transport.Transport
 
 	mu      sync.Mutex
 	callers map[uint64]transport.Hello
@@ -47,8 +60,10 @@ type Inquirer struct {
 }
 
 // Inquire opens the peer port of a stopped node. The caller must close the result.
-func Inquire(self datadir.Identity, o transport.Options) (q *Inquirer, err error) {
+func Inquire(dir *datadir.Dir, o transport.Options) (q *Inquirer, err error) {
+	self := dir.Identity()
 	q = &Inquirer{self: self.NodeID, log: o.Logger, callers: map[uint64]transport.Hello{}}
+	q.committed = replication.KnownCommitted(dir.FS(), dir.Path(datadir.LogDir), self.ClusterID)
 	o.Called = func(h transport.Hello) {
 		if h.To != self.NodeID || h.From == self.NodeID {
 			return
@@ -80,7 +95,7 @@ func (q *Inquirer) Ask(ctx context.Context) Evidence {
 	for id, h := range q.callers {
 		asking.Go(func() {
 			defer panics.Recover(q.log, panics.Peer, nil)
-			text, _ := json.Marshal(question{h.Cluster, id}) // the type has nothing that can fail
+			text, _ := json.Marshal(question{h.Cluster, id, q.self, q.committed}) // the type has nothing that can fail
 			text, err := q.port.Inquire(ctx, h.Address, text)
 			var c condition
 			if err == nil && json.Unmarshal(text, &c) == nil && c.Groups != nil { // discovery answers any question

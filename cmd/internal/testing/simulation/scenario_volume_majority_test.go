@@ -153,6 +153,50 @@ func (s *harmedSite) recoverAt(n *Node) {
 	}
 }
 
+// loseTables stops a node, and removes the tables of its store.
+func (n *Node) loseTables() {
+	n.Stop()
+	names, _ := n.disk.List(dataDir + "/" + datadir.StoreDir)
+	for _, name := range names {
+		if strings.HasSuffix(name, ".sst") {
+			n.world.Must("remove a table", n.disk.Remove(dataDir+"/"+datadir.StoreDir+"/"+name))
+		}
+	}
+}
+
+func TestADamagedNodeKeepsItsDataBesideAMajorityOfOlderCopies(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		s := harmedSite{Site: startSiteOfGroups(w, 3, 1)}
+		random := w.Random("volumes")
+		goBack := inTurn(olderVolume(s.Nodes[1], random), olderVolume(s.Nodes[2], random))
+		s.store()
+		time.Sleep(time.Minute + noticeTime) // the nodes save each other's positions
+		current := s.Nodes[0]
+		current.loseTables()
+		stopAll(s.Nodes[1:]...)
+		goBack()
+		s.Start()
+		time.Sleep(2 * founding.Timeout)
+		w.Must("the node waits", current.shows("/health/ready", false, "no other replica is complete", "--force-new-cluster"))
+		for _, n := range s.Nodes[1:] {
+			n.awaitText("/api/problems", "node 1 has committed entries that the cluster's leader lacks")
+		}
+	})
+}
+
+func TestADamagedNodeAdvisesNoRecoveryOfItsOwnBesideAnIntactNode(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		s := harmedSite{Site: startSiteOfGroups(w, 3, 1)}
+		s.store()
+		damaged := s.Nodes[0]
+		damaged.loseTables()
+		s.Nodes[1].Stop()
+		damaged.Start()
+		time.Sleep(noticeTime)
+		w.Must("the node names the other", damaged.shows("/health/ready", false, "Node 3 reports no damage", "--dry-run"))
+	})
+}
+
 func TestANodeThatSetsItsDataAsideStillRecognizesOlderCopies(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		s := harmedSite{Site: startSiteOfGroups(w, 3, 1)}
