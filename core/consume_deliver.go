@@ -133,6 +133,9 @@ func (m *Machine) applyGet(x *entry.Get) {
 	q, code, text := m.findToUse(h, x.Queue)
 	if code == CodeOK && q.stream != nil {
 		code, text = CodeNotImplemented, "basic.get not supported by stream queues "+q.vhost.named("queue", q.Name)
+	} else if code == CodeOK && q.set.Quorum && q.Active != 0 && m.has(feature.OrderedGets) { // it would overtake the active consumer
+		code, text = CodeResourceLocked, "cannot obtain access to locked "+q.vhost.named("queue", q.Name)+
+			". basic.get operations are not supported by quorum queues with single active consumer"
 	}
 	if code != CodeOK {
 		m.refuse(h, entry.KindGet, code, text)
@@ -146,11 +149,6 @@ func (m *Machine) applyGet(x *entry.Get) {
 	if tag := h.reget(q); tag != 0 && !x.NoAck && !m.pausesGet(h.session, q) {
 		m.sendAgain(h, tag)
 		m.got(h, q, tag, &h.flight.Get(tag).Ref, false)
-		return
-	}
-	if q.set.Quorum && q.Active != 0 && m.has(feature.OrderedGets) { // the message would overtake those of the active consumer
-		m.refuse(h, entry.KindGet, CodeResourceLocked, "cannot obtain access to locked "+q.vhost.named("queue", q.Name)+
-			". basic.get operations are not supported by quorum queues with single active consumer")
 		return
 	}
 	some := !m.pausesGet(h.session, q) && !q.Paused && m.hasMessageFor(h, q)

@@ -133,17 +133,17 @@ func KnownCommitted(fs vfs.FS, dir, cluster string) map[uint64]Committed {
 	return known
 }
 
-// Lacks reports whether a group's log lacks an entry that a stopped peer knows to be committed. A truncated entry
+// IsMissing reports whether a group's log lacks an entry that a stopped peer knows to be committed. A truncated entry
 // counts as present. If the log has continued without the entry, the peer is among the Faults until it runs again.
-func (n *Node) Lacks(g *Group, peer uint64, c Committed) bool {
+func (n *Node) IsMissing(g *Group, peer uint64, c Committed) bool {
 	last, _ := g.log.LastIndex()
 	lastTerm, _ := g.log.Term(last)
 	term, err := g.log.Term(c.Index)
-	lacks := last < c.Index || (err == nil && term != c.Term)
-	if lacks && lastTerm > c.Term {
+	missing := last < c.Index || (err == nil && term != c.Term)
+	if missing && lastTerm > c.Term {
 		n.faults.notePeer(peer, FaultDiverged)
 	}
-	return lacks || n.faults.peer(peer) == FaultDiverged
+	return missing || n.faults.peer(peer) == FaultDiverged
 }
 
 func (n *Node) saveReached() {

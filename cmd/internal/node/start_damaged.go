@@ -90,7 +90,7 @@ func (d *damagedStart) remedies() string {
 	const first = "Put back any missing files. If other nodes have all its data, start this one with an empty data directory. "
 	command := "understudy recover --data " + safetext.ShellWord(d.o.Config.Data)
 	if intact := d.o.evidence.IntactNode(); intact != 0 { // a recovery here could lose messages that the other node has
-		return fmt.Sprintf("%sIf the quorum is lost for good, recover the node that keeps the most. Node %d reports no damage; "+
+		return fmt.Sprintf("%sIf the quorum is permanently lost, recover the node that keeps the most. Node %d reports no damage; "+
 			"compare it with this one: %s --dry-run", first, intact, command)
 	}
 	return first + "Otherwise restore a backup, or keep everything that is intact: " + command + " --force-new-cluster"

@@ -38,7 +38,7 @@ func (s *Service) Answer(text []byte) []byte {
 	for id, entry := range q.Committed {
 		// The class confirmed may lose committed entries, and the node that asks would then wait for ever.
 		if g := c.Groups[id]; g.HasLog && !s.o.Groups.Status(id).Durability.Confirmed {
-			g.Older = s.o.Groups.Node().Lacks(s.o.Groups.Replica(id).Raft(), q.From, entry)
+			g.Older = s.o.Groups.Node().IsMissing(s.o.Groups.Replica(id).Raft(), q.From, entry)
 			c.Groups[id] = g
 		}
 	}

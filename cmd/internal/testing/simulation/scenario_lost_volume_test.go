@@ -273,9 +273,8 @@ func TestNoCheckCountsAnEmptiedNodeBeforeItHasOpenedAnAddedGroup(t *testing.T) {
 		})
 		time.Sleep(10 * time.Second)
 		const reason = "it is not open yet"
-		if err := errors.Join(s.Nodes[0].shows("/health/may-stop", false, reason), emptied.shows("/health/ready", false, reason)); err != nil {
-			w.Errorf("%v", err)
-		}
+		w.Must("the other nodes stay", s.Nodes[0].shows("/health/may-stop", false, reason))
+		w.Must("the probe fails", emptied.shows("/health/ready", false, reason))
 		emptied.disk.FailWith(nil)
 		w.AwaitReady()
 		s.Nodes[0].awaitText("/health/may-stop", "ok")
