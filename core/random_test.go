@@ -164,8 +164,14 @@ func (w *walk) cancel(h *modelChannel) {
 
 func (w *walk) get(h *modelChannel) {
 	h.getFrom = w.queue()
-	h.gets++
+	if q := w.m.queues[h.getFrom]; q.quorum && q.single && w.m.oldest(h.getFrom) != nil {
+		h.refusal = true // the get would overtake the single active consumer
+		w.m.fail(h)
+	} else {
+		h.gets++
+	}
 	w.do(h, &entry.Get{Ref: h.ref(), Queue: h.getFrom, NoAck: w.pick("no-ack", 4) == 0})
+	w.revive(h)
 }
 
 func (w *walk) getDead(h *modelChannel) {
