@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os/exec"
 	"slices"
 	"testing"
 
@@ -15,16 +14,14 @@ import (
 	"github.com/understudy-mq/understudy/interop/internal/harness"
 )
 
-// understudy runs a subcommand and returns its output.
+// understudy runs a subcommand and returns its standard output. A slow command also prints its progress, on standard error.
 func understudy(t *testing.T, args ...string) []byte {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
-	defer cancel()
-	out, err := exec.CommandContext(ctx, harness.Binary(t), args...).CombinedOutput()
-	if err != nil {
-		t.Fatalf("understudy %v: %v\n%s", args, err, out)
+	cmd, printed, complained := program(t, args...)
+	if err := cmd.Run(); err != nil {
+		t.Fatalf("understudy %v: %v\n%s%s", args, err, printed, complained)
 	}
-	return out
+	return printed.Bytes()
 }
 
 // put publishes messages with these ids to a queue and waits for their confirms.
