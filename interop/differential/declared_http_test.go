@@ -54,7 +54,7 @@ var httpDeclarations = []declaration{
 	{"HTTP status", `^DELETE /topic-permissions/`, `^204$`, `^404$`, false},
 	{"HTTP status", `^PUT /topic-permissions/\S+ as`, `^201$`, `^204$`, false},
 	{"HTTP status", `^definitions of exchanges with \.name = ""$`, `^200 then 404$`, `^204 then 404$`, false},
-	{"HTTP status", `^definitions of vhosts with \.limits = `, `^200 then 200 `, `^204 then 200 `, false},
+	{"HTTP status", `^definitions of vhosts with \.limits = `, `^200 then 200$`, `^204 then 200$`, false},
 
 	{"HTTP access", `^GET /(global-parameters|user-limits)\S* as [^g]`, `^403$`, `^(200|404)`, false},
 	{"HTTP access", `^(PUT|DELETE) /global-parameters\S* as policymaker`, `^403$`, `^(20[14]|404)$`, true},

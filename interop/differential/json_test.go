@@ -164,11 +164,11 @@ func byField(ours, theirs []line) (a, b []line) {
 		o := ours[i]
 		ourStatus, ourText, isJSON := strings.Cut(o.answer, jsonMark)
 		status, text, _ := strings.Cut(t.answer, jsonMark)
-		if !isJSON || text == "" || ourStatus != status || o.question() != t.question() {
+		if !isJSON || text == "" || o.question() != t.question() {
 			a, b = append(a, o), append(b, t)
 			continue
 		}
-		a = append(a, line{t.topic, t.detail, status})
+		a = append(a, line{t.topic, t.detail, ourStatus})
 		b = append(b, line{t.topic, t.detail, status})
 		walkFields("", parseJSON(ourText), parseJSON(text), strings.Contains(t.detail, "columns="), func(path, our, their string) {
 			a, b = append(a, line{"field " + path, "of " + t.question(), our}),
