@@ -103,7 +103,7 @@ func (p *previewing) changesNothing(cmd entry.Command) bool {
 		return v.MaxConnections == none && !x.Sole && !v.clientIDTaken(client{ClientID: x.ClientID}, nil)
 	case *entry.Get:
 		q := p.usable(x.Queue)
-		return q != nil && q.stream == nil && q.ready.Len() == 0 && p.admitted(q)
+		return q != nil && q.stream == nil && q.Active == 0 && q.ready.Len() == 0 && p.admitted(q)
 	case *entry.QueueDeclare:
 		return p.declared(x)
 	case *entry.ExchangeDeclare:

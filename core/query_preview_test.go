@@ -92,6 +92,20 @@ func TestACommandWithAPreviewChangesNothingAndHasThatReply(t *testing.T) {
 	}
 }
 
+func TestAGetThatTheLogWouldRefuseHasNoPreview(t *testing.T) {
+	d := started(t)
+	arguments := table("x-queue-type", "quorum", "x-single-active-consumer", true)
+	d.Batch(1, &entry.QueueDeclare{Ref: ref, Name: "single", Durable: true, Arguments: arguments})
+	get := basisRequest(d, &entry.Get{Queue: "single"})
+	if !d.Machine.Preview(get).OK {
+		t.Error("the get has no preview, although the queue has no consumer")
+	}
+	d.Batch(1, &entry.Consume{Ref: ref, Queue: "single", Tag: "active"})
+	if d.Machine.Preview(get).OK {
+		t.Error("the get has a preview beside the active consumer")
+	}
+}
+
 // basisRequest returns a request of a node that compares the basis with its standby's position.
 func basisRequest(d *coretest.Driver, cmd entry.Command) core.PreviewRequest {
 	return core.PreviewRequest{
