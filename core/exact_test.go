@@ -84,6 +84,9 @@ func (x *exactStorm) describe(e core.Effect) string {
 	for _, p := range e.Parts {
 		text += string(x.d.Content(p.Loc, p.Size))
 	}
+	if e.Kind == core.EffectReading { // a move changes the vhost's part of a stream's number, which only the node sees
+		e.Tag &= 1<<32 - 1
+	}
 	e.Content = core.Content{Number: e.Number, Record: e.Record}
 	e.Status = nil
 	e.Unsynced = false
