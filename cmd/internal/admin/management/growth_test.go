@@ -260,6 +260,10 @@ func TestARequestCostsWhatItsAnswerCosts(t *testing.T) {
 			if slices.ContainsFunc(surveys, isPrefix) {
 				allowed = manyOthers / fewOthers
 			}
+			// Under the race detector, a sync.Pool drops buffers at random. Work that grows does so in every request.
+			for tries := 0; tries < 10 && b.work/a.work > growthMax*allowed; tries++ {
+				b.work = min(b.work, c.measure(route).work)
+			}
 			if b.work/a.work > growthMax*allowed {
 				t.Errorf("%s: the work grows from %.0f to %.0f bytes, and the answer from %.0f to %.0f",
 					route, a.work, b.work, a.answer, b.answer)
