@@ -330,6 +330,7 @@ func (g *Group) handle(e *event) {
 func (g *Group) tick() {
 	if g.rebuilding { // Raft is stopped, but the rebuild may be waiting for the disk
 		g.tickDisk()
+		g.tickRegistration()
 		return
 	}
 	g.ticks++

@@ -29,7 +29,7 @@ type registration struct {
 	// Invariant: the submitter accepts commands only while incarnation is not 0.
 	incarnation uint64
 	asked       bool   // a NodeUp was sent since the start or the last loss of a registration
-	askedAt     uint64 // the tick of the last NodeUp, or of the last loss of a registration
+	waited      int    // the ticks since the last NodeUp, or since the last loss of a registration
 
 	// index and term are the newest entry at which the registration was observed, and the group's
 	// term then. They outlast a lost registration. index decreases only together with a rise of the
@@ -68,7 +68,8 @@ func (g *Group) tickRegistration() {
 		g.unregister(fmt.Sprintf("group %d has had no leader for %v: this node cannot reach a quorum", g.id, 2*g.env.electionTime()),
 			ErrUnregistered)
 	}
-	if g.me.incarnation == 0 && g.ticks-g.me.askedAt >= uint64(t) {
+	g.me.waited++
+	if g.me.incarnation == 0 && g.me.waited >= t {
 		g.askRegistration()
 	}
 }
@@ -91,9 +92,9 @@ func (g *Group) unregisterIfCutOff(gone uint64) {
 func (g *Group) askRegistration() {
 	hasData := !g.blank && g.members.member(g.env.self)
 	usesFeed := g.remote() && g.wanted
-	// A candidate that cannot store its vote ignores the leader of the earlier term. Unless it asks all members, its former
-	// registration stays, and its sessions keep their deliveries until the disk recovers.
-	asksAll := g.leader == 0 && g.env.diskWatchdog.blocksWrites(uint64(g.env.opts.ElectionTicks))
+	// A candidate that cannot store its vote ignores the leader of the earlier term, and a rebuild ignores a new leader. Unless
+	// the node asks all others, its former registration stays, and its sessions keep their deliveries until the disk recovers.
+	asksAll := (g.leader == 0 || g.rebuilding) && g.env.diskWatchdog.blocksWrites(uint64(g.env.opts.ElectionTicks))
 	if g.standby || (g.leader == 0 && !asksAll) || g.me.incarnation != 0 || (!hasData && !usesFeed) {
 		return
 	}
@@ -104,14 +105,14 @@ func (g *Group) askRegistration() {
 		g.me.nonce = nonce()
 	}
 	g.me.asked = true
-	g.me.askedAt = g.ticks
+	g.me.waited = 0
 	g.me.askedDown = g.me.down
 	nodeUp := g.env.opts.Codec.NodeUp(g.id, g.env.self, g.me.nonce)
 	if !asksAll {
 		g.sendControl(nodeUp)
 		return
 	}
-	for _, id := range g.members.ids() {
+	for _, id := range g.watching() { // the leader may have joined the group since the last change that this node knows of
 		g.forwardTo(id, forward{commands: nodeUp})
 	}
 }
@@ -194,7 +195,6 @@ func (g *Group) landed(seq uint64) {
 func (g *Group) unregister(reason string, err error) {
 	was := g.me.incarnation != 0
 	g.me.renew()
-	g.me.askedAt = g.ticks
 	g.flight = nil
 	g.submits.close(err)
 	g.endFeed()

@@ -22,15 +22,15 @@ func TestANodeServesOnlyWhileItsRegistrationIsCertain(t *testing.T) {
 		"disk-full=20 tick":                     "registered",
 	})
 	decide(t, "%", "Batch", facts.Table{
-		"Heartbeat":                  "Batch=2",
-		"Heartbeat > tick=9":         "",
-		"Heartbeat > tick=10":        "Batch=2",
-		"Heartbeat > connected=2":    "Batch=2",
-		"Heartbeat > connected=3":    "",
-		"empty Heartbeat":            "",
-		"voters=2,3 use Heartbeat":   "",
-		"read-only Heartbeat":        "Batch=2",
-		"system read-only Heartbeat": "",
+		"Heartbeat":                     "Batch=2",
+		"Heartbeat > unanswered=8 tick": "",
+		"Heartbeat > unanswered=9 tick": "Batch=2",
+		"Heartbeat > connected=2":       "Batch=2",
+		"Heartbeat > connected=3":       "",
+		"empty Heartbeat":               "",
+		"voters=2,3 use Heartbeat":      "",
+		"read-only Heartbeat":           "Batch=2",
+		"system read-only Heartbeat":    "",
 	})
 }
 

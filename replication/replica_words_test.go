@@ -38,6 +38,8 @@ func (r *replica) setGroup(word string, v facts.Value) bool {
 		r.rebuilding = true
 	case "receiving":
 		r.snapshots.begin(nil)
+	case "unanswered": // its NodeUp, for so many ticks
+		r.me.waited = int(v.Number())
 	case "leaderless": // for so many ticks
 		r.contact = int(v.Number())
 	case "fails":
