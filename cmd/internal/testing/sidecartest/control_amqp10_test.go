@@ -24,7 +24,7 @@ func (a *actor) connect10(try int) bool {
 	session, err := conn.NewSession(a.w.running, nil)
 	if err == nil {
 		if err = a.run10(a, session); err != nil && a.w.running.Err() == nil {
-			a.note(&a.ended, err.Error())
+			a.noteEnd(err)
 		}
 	}
 	defer time.AfterFunc(time.Minute, func() { _ = nc.Close() }).Stop() // the library's close has no timeout

@@ -121,6 +121,16 @@ func (a *actor) note(list *[]string, text string) {
 	*list = append(*list, text)
 }
 
+// noteEnd records why an open connection has ended. The timeout of a frozen host is not the sidecar's fault. A direct
+// connection survives that freeze only if another fault has kept it from opening.
+func (a *actor) noteEnd(err error) {
+	local, _ := a.w.local.state()
+	if a.front == "sidecar" && a.w.timedOut && local.holdsDown && strings.Contains(err.Error(), "i/o timeout") {
+		return
+	}
+	a.note(&a.ended, err.Error())
+}
+
 func (a *actor) loop() {
 	for try := 0; a.w.running.Err() == nil; a.w.pause() {
 		if a.run10 != nil {
@@ -147,7 +157,7 @@ func (a *actor) loop() {
 			err = why
 		}
 		if err != nil {
-			a.note(&a.ended, err.Error())
+			a.noteEnd(err)
 		}
 	}
 }
