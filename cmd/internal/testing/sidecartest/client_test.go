@@ -75,6 +75,12 @@ func table(pairs ...any) []byte {
 func (c *client) send(number uint16, m wire.Method) { c.out = wire.AppendMethod(c.out, number, m) }
 
 func (c *client) open(number uint16) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.openLocked(number)
+}
+
+func (c *client) openLocked(number uint16) {
 	c.channels[number] = &channel{consumers: map[string]bool{}}
 	c.send(number, &wire.ChannelOpen{})
 }

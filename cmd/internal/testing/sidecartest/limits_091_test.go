@@ -97,9 +97,7 @@ func (p probe) write(messages int, frames func(*client)) any {
 	c := p.newClient(p.to)
 	// A library waits for its first channel, and the sidecar learns meanwhile that the node takes pieces.
 	for _, step := range []func(*client){func(c *client) { c.open(1000) }, frames} {
-		c.mu.Lock()
 		step(c)
-		c.mu.Unlock()
 		c.flush()
 		time.Sleep(2 * time.Second)
 	}

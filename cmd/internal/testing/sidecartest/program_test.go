@@ -172,7 +172,7 @@ func (p *program) move(move int) {
 	case move == declaringMove:
 		p.declareLate()
 	case p.h == nil:
-		p.c.open(p.number)
+		p.c.openLocked(p.number)
 	case p.rest[p.h] != nil:
 		p.continueMessages()
 		if !p.alarm.Load() && (len(p.rest[p.h]) == 1 || p.oneIn(3)) { // an alarm may or may not block a message that has begun
@@ -182,7 +182,7 @@ func (p *program) move(move int) {
 	case p.h.closing:
 	case p.h.failed:
 		p.send(&wire.ChannelCloseOk{})
-		p.c.open(p.number)
+		p.c.openLocked(p.number)
 	case p.number == streamChannel:
 		p.streamMove()
 	default:
@@ -204,7 +204,7 @@ func (p *program) continueMessages() {
 
 // declareLate declares and binds a queue, and fills it. A repeated publish could miss it once it is full.
 func (p *program) declareLate() {
-	p.c.open(p.number)
+	p.c.openLocked(p.number)
 	p.h = p.c.channels[p.number]
 	p.send(&wire.QueueDeclare{Queue: "late", Durable: true, Arguments: queueArguments["late"]})
 	p.send(&wire.QueueBind{Queue: "late", Exchange: "amq.topic", RoutingKey: "late"})
