@@ -50,7 +50,7 @@ func (s *site) fill(queue string, count, size int) {
 }
 
 func TestAClosedWindowStopsNoOutcome(t *testing.T) {
-	for size, count := range map[int]int{100_000: 80, memoryLimit: 3} {
+	for size, count := range map[int]int{100_000: 80, memoryLimit: 5} {
 		withSite(t, func(s *site) {
 			s.startSidecar(sidecar.Options{MemoryLimit: memoryLimit})
 			s.bystander().declare("jobs", "results")
@@ -67,7 +67,8 @@ func TestAClosedWindowStopsNoOutcome(t *testing.T) {
 			if heard := c.act(func() { c.transfer(results, result, false, false, nil) }); !strings.Contains(heard, "outcome of 0") {
 				s.Errorf("with jobs of %d bytes, the worker has heard %q", size, heard)
 			}
-			if used := s.sidecar.Stats().BufferedBytes; used > int64(memoryLimit+2*size) {
+			const headerBytes = 100 // of all buffered messages
+			if used := s.sidecar.Stats().BufferedBytes; used > int64(memoryLimit+2*size+headerBytes) {
 				s.Errorf("the sidecar buffers %d bytes", used)
 			}
 			if got := c.openWindow(jobs); got != count {
