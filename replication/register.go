@@ -28,8 +28,8 @@ type registration struct {
 	//
 	// Invariant: the submitter accepts commands only while incarnation is not 0.
 	incarnation uint64
-	asked       bool   // a NodeUp was sent since the start or the last loss of a registration
-	waited      int    // the ticks since the last NodeUp, or since the last loss of a registration
+	asked       bool // a NodeUp was sent since the start or the last loss of a registration
+	waited      int  // the ticks since the last NodeUp, or since the last loss of a registration
 
 	// index and term are the newest entry at which the registration was observed, and the group's
 	// term then. They outlast a lost registration. index decreases only together with a rise of the
