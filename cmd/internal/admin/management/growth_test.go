@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -225,6 +226,13 @@ func (c *crowd) measure(route string) cost {
 	return lowest
 }
 
+// poolsDrop reports whether the race detector is on. A sync.Pool then drops buffers at random, which adds to about every
+// second measurement. Work that grows does so in every request.
+func poolsDrop() bool {
+	build, _ := debug.ReadBuildInfo()
+	return slices.Contains(build.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
+}
+
 // routesToMeasure returns the routes that read, or that name an object. The others change the node or the cluster.
 func routesToMeasure(t *testing.T) []string {
 	text, err := os.ReadFile("../../testing/tidy/testdata/routes.txt") // TestSurfaceOfRoutes keeps it complete
@@ -260,8 +268,7 @@ func TestARequestCostsWhatItsAnswerCosts(t *testing.T) {
 			if slices.ContainsFunc(surveys, isPrefix) {
 				allowed = manyOthers / fewOthers
 			}
-			// Under the race detector, a sync.Pool drops buffers at random. Work that grows does so in every request.
-			for tries := 0; tries < 10 && b.work/a.work > growthMax*allowed; tries++ {
+			for tries := 0; poolsDrop() && tries < 10 && b.work/a.work > growthMax*allowed; tries++ {
 				b.work = min(b.work, c.measure(route).work)
 			}
 			if b.work/a.work > growthMax*allowed {
