@@ -23,7 +23,10 @@ func (a *actor) connect10(try int) bool {
 	}
 	session, err := conn.NewSession(a.w.running, nil)
 	if err == nil {
-		if err = a.run10(a, session); err != nil && a.w.running.Err() == nil {
+		a.connected.Store(true)
+		err = a.run10(a, session)
+		a.connected.Store(false)
+		if err != nil && a.w.running.Err() == nil {
 			a.noteEnd(err)
 		}
 	}

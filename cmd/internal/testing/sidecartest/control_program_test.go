@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	amqp10 "github.com/Azure/go-amqp"
@@ -66,11 +67,13 @@ func (r role) String() string {
 // actor is an application with a plain reconnect loop.
 type actor struct {
 	role
-	w     *world
-	front string // "direct" or "sidecar"
+	w       *world
+	front   string // "direct" or "sidecar"
+	control *actor // the direct twin of an actor behind the sidecar
 
-	conn   *amqp.Connection
-	socket net.Conn // of conn
+	conn      *amqp.Connection
+	socket    net.Conn    // of conn
+	connected atomic.Bool // its role is running on an open connection
 
 	mu       sync.Mutex
 	next     int
@@ -121,11 +124,12 @@ func (a *actor) note(list *[]string, text string) {
 	*list = append(*list, text)
 }
 
-// noteEnd records why an open connection has ended. The timeout of a frozen host is not the sidecar's fault. A direct
-// connection survives that freeze only if another fault has kept it from opening.
+// noteEnd records why an open connection has ended. The timeout of a frozen host has no control if another fault has
+// kept the direct connection from opening before the freeze.
 func (a *actor) noteEnd(err error) {
 	local, _ := a.w.local.state()
-	if a.front == "sidecar" && a.w.timedOut && local.holdsDown && strings.Contains(err.Error(), "i/o timeout") {
+	frozen := a.w.timedOut && local.holdsDown && strings.Contains(err.Error(), "i/o timeout")
+	if frozen && a.control != nil && !a.control.connected.Load() {
 		return
 	}
 	a.note(&a.ended, err.Error())
@@ -151,7 +155,9 @@ func (a *actor) loop() {
 		}
 		a.conn = conn
 		closed := conn.NotifyClose(make(chan *amqp.Error, 1))
+		a.connected.Store(true)
 		err = a.run(a, ch)
+		a.connected.Store(false)
 		_ = conn.Close()
 		if why := <-closed; why != nil {
 			err = why

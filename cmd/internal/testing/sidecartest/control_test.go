@@ -139,7 +139,8 @@ func (w *world) prepare(s *site, cast []role, loginService bool) {
 	}
 	w.flows.Store(newHop())
 	for _, r := range cast {
-		w.actors = append(w.actors, &actor{role: r, w: w, front: "direct"}, &actor{role: r, w: w, front: "sidecar"})
+		direct := &actor{role: r, w: w, front: "direct"}
+		w.actors = append(w.actors, direct, &actor{role: r, w: w, front: "sidecar", control: direct})
 	}
 	s.settings.Groups = 1
 	s.otherSettings.Groups = 1
