@@ -154,11 +154,18 @@ func (r *receiver) answerEarly(f wire.Frame) {
 
 func (r *receiver) takeReceipt(f *wire.Frame, last bool) {
 	x := r.exact
-	x.receipt = exact.Receipt{}
-	if !exact.Decode(f, &x.receipt) || len(x.receipt.Reached) > reach.MaxBytes {
+	var next exact.Receipt
+	if !exact.Decode(f, &next) || len(next.Reached) > reach.MaxBytes {
 		r.refused(0, refuse(core.CodeSyntaxError, 0, "malformed receipt of an exact session"))
 		return
 	}
+	// A submit begins with its receipt. That would make room for another delivery before the credit is withdrawn.
+	if next.Credit == 0 && x.receipt.Credit > 0 && next.Written > x.receipt.Written && !next.Final && !next.Closing {
+		x.receipt.Credit = 0
+		x.changed = true
+		_ = r.session.Session.Flush() // the flush at the end of the burst returns the error again
+	}
+	x.receipt = next
 	x.changed = true
 	if x.receipt.Answered >= x.early.to {
 		x.early = earlyAnswer{}

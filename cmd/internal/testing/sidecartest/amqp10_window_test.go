@@ -67,8 +67,7 @@ func TestAClosedWindowStopsNoOutcome(t *testing.T) {
 			if heard := c.act(func() { c.transfer(results, result, false, false, nil) }); !strings.Contains(heard, "outcome of 0") {
 				s.Errorf("with jobs of %d bytes, the worker has heard %q", size, heard)
 			}
-			const headerBytes = 100 // of all buffered messages
-			if used := s.sidecar.Stats().BufferedBytes; used > int64(memoryLimit+2*size+headerBytes) {
+			if used := s.sidecar.Stats().BufferedBytes; used > int64(memoryLimit+2*size) {
 				s.Errorf("the sidecar buffers %d bytes", used)
 			}
 			if got := c.openWindow(jobs); got != count {
