@@ -1,6 +1,7 @@
 package amqp_test
 
 import (
+	"bytes"
 	"io"
 	"log/slog"
 	"net"
@@ -39,8 +40,8 @@ func tunnelOpening() []byte {
 	return append(b, tunnelPublish(data10("first"))...)
 }
 
-// throughTunnel sends input to an open tunnel of a new in-memory broker, and returns the broker's output.
-func throughTunnel(t *testing.T, input []byte) (output []byte) {
+// throughTunnel sends bursts of input to an open tunnel of a new in-memory broker, and returns the broker's output.
+func throughTunnel(t *testing.T, bursts ...[]byte) (output []byte) {
 	log := panics.Recording(slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError})))
 	replay.Test(t, func(t *testing.T) {
 		m := newMemory(t)
@@ -56,7 +57,7 @@ func throughTunnel(t *testing.T, input []byte) (output []byte) {
 			read <- b
 		}()
 		_ = client.SetWriteDeadline(time.Now().Add(time.Minute))
-		for _, b := range [][]byte{tunnelOpening(), input} {
+		for _, b := range append([][]byte{tunnelOpening()}, bursts...) {
 			_, _ = client.Write(b) // the broker may have closed the connection
 			synctest.Wait()
 		}
@@ -138,4 +139,14 @@ func FuzzTunnel(f *testing.F) {
 		}
 		throughTunnel(t, append(input, tunnelPublish(sections)...))
 	})
+}
+
+func TestAReceiptThatWithdrawsTheCreditGetsNoDelivery(t *testing.T) {
+	backlog := append(exact.Append(nil, &exact.Receipt{Credit: 1}), tunnelPublish(data10("second"))...)
+	for credit, want := range []bool{false, true} {
+		output := throughTunnel(t, backlog, exact.Append(nil, &exact.Receipt{Written: 100, Credit: uint32(credit)}))
+		if got := bytes.Contains(output, []byte("second")); got != want {
+			t.Errorf("with a credit of %d, the next message is delivered: %v", credit, got)
+		}
+	}
 }
