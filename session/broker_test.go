@@ -71,6 +71,14 @@ func (*fakeGroup) FetchContents([]message.Part) ([][]byte, error) { return nil, 
 
 func (*fakeGroup) Has(Stored) bool { return false }
 
+// take returns the commands since its last call.
+func (f *fakeGroup) take() (commands []entry.Command) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	commands, f.commands = f.commands, nil
+	return commands
+}
+
 func (f *fakeGroup) last() entry.Command {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -45,7 +45,8 @@ func playEarly(t *testing.T, situation string) (result string) {
 	c := admitEarly(t)
 	c.applyAttach()
 	for word := range strings.FieldsSeq("open " + situation) {
-		c.received.events, c.log.commands, result = nil, nil, ""
+		c.log.take()
+		c.received.events, result = nil, ""
 		switch {
 		case c.prepare(word):
 		case word == "applied" || word == "holding":
@@ -70,7 +71,7 @@ func playEarly(t *testing.T, situation string) (result string) {
 		result = facts.Result(result, "reply", facts.If(e.Kind == core.EffectGetEmpty, "empty"),
 			facts.If(e.Messages > 0, e.Messages, e.Consumers))
 	}
-	for _, cmd := range c.log.commands {
+	for _, cmd := range c.log.take() {
 		result = facts.Result(result, strings.TrimPrefix(fmt.Sprintf("%T", cmd), "*entry."))
 		if record, ok := cmd.(*entry.AnsweredEarly); ok && record.Count > 1 {
 			result += fmt.Sprint("*", record.Count)

@@ -29,10 +29,11 @@ func TestAStormOfAttachesHasAWindowThatDelaysNoOtherVhostAndNoResume(t *testing.
 				}
 			})
 		}
+		submitted := 0
 		expect := func(after string, want int) {
 			synctest.Wait()
-			if len(f.commands) != want {
-				t.Errorf("after %s, %d attaches were submitted, want %d", after, len(f.commands), want)
+			if submitted += len(f.take()); submitted != want {
+				t.Errorf("after %s, %d attaches were submitted, want %d", after, submitted, want)
 			}
 		}
 		for range 3 * attachesInFlight {
