@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -69,10 +70,10 @@ func TestAVhostIsReplacedFromTheClustersOwnBackups(t *testing.T) {
 		c, restore := backedUpShop(site)
 		n := site.contact()
 		n.mustSubmit(http.MethodDelete, "/api/permissions/shop/former", "")
-		turn := 0
+		var turn atomic.Int64 // the restore reads several files at once
+
 		restore.via = func(string) (*Node, error) { // as behind a load balancer
-			turn++
-			return site.Nodes[turn%len(site.Nodes)], nil
+			return site.Nodes[int(turn.Add(1))%len(site.Nodes)], nil
 		}
 		restore.replace = false
 		restore.mustFail(w, "--replace")
