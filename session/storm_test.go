@@ -32,7 +32,8 @@ func TestAStormOfAttachesHasAWindowThatDelaysNoOtherVhostAndNoResume(t *testing.
 		submitted := 0
 		expect := func(after string, want int) {
 			synctest.Wait()
-			if submitted += len(f.take()); submitted != want {
+			submitted += len(f.take())
+			if submitted != want {
 				t.Errorf("after %s, %d attaches were submitted, want %d", after, submitted, want)
 			}
 		}

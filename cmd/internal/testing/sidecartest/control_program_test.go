@@ -128,8 +128,8 @@ func (a *actor) note(list *[]string, text string) {
 // kept the direct connection from opening before the freeze.
 func (a *actor) noteEnd(err error) {
 	local, _ := a.w.local.state()
-	frozen := a.w.timedOut && local.holdsDown && strings.Contains(err.Error(), "i/o timeout")
-	if frozen && a.control != nil && !a.control.connected.Load() {
+	timedOut := a.w.timedOut && local.holdsDown && strings.Contains(err.Error(), "i/o timeout")
+	if timedOut && a.control != nil && !a.control.connected.Load() {
 		return
 	}
 	a.note(&a.ended, err.Error())
